@@ -143,20 +143,21 @@ let cTargets: [Target] = [
     cModule("CLwIP", ["CLwIPSystem"]),
     cModule("CWebAssets"),
     cModule("CChecksum"),
+    cModule("CInet"),
     cModule("CPacketCipher", ["CSodium"], links: ["dl"]),
 ]
 
 let modules: [Target] = [
     // Base: values, without I/O
-    module("Base/MeshBase"),
-    module("Base/NetAddress", ["MeshBase"]),
-    module("Base/Cryptography", ["CPacketCipher", "CSodium", "MeshBase"]),
+    module("Base/MeshBase", ["CSodium"]),
+    module("Base/NetAddress", ["CInet", "MeshBase"]),
+    module("Base/Cryptography", ["COpenSSL", "CPacketCipher", "CSodium", "MeshBase"]),
 
     // Protocols: state machines without I/O that do not import each other
     module("Protocols/WireGuard", values),
     module("Protocols/Kademlia", values),
     module("Protocols/PathDiscovery", values),
-    module("Protocols/DNS", ["MeshBase", "NetAddress"]),
+    module("Protocols/DNS", values),
     module("Protocols/Membership", values),
     module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
     module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),

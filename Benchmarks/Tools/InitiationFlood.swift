@@ -10,7 +10,7 @@ import NetAddress
 enum InitiationFlood {
     static func run(to destination: SocketAddress, perSecond: Int, seconds: Int, key: String) throws
     {
-        guard let bytes = decodeBase64(key), bytes.count == 32 else {
+        guard let bytes = [UInt8](base64: key), bytes.count == 32 else {
             throw ToolUsageError(description: "\(key) is not a public key")
         }
         let socket = try UDPSocket(port: 0)
@@ -46,23 +46,5 @@ enum InitiationFlood {
             }
         }
         print("{\"sent\": \(sent), \"seconds\": \(seconds)}")
-    }
-
-    private static func decodeBase64(_ text: String) -> [UInt8]? {
-        let alphabet = Array(
-            "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        var bytes: [UInt8] = []
-        var bits = 0
-        var held: UInt32 = 0
-        for letter in text.utf8 where letter != UInt8(ascii: "=") {
-            guard let value = alphabet.firstIndex(of: letter) else { return nil }
-            held = held << 6 | UInt32(value)
-            bits += 6
-            if bits >= 8 {
-                bits -= 8
-                bytes.append(UInt8(truncatingIfNeeded: held >> UInt32(bits)))
-            }
-        }
-        return bytes
     }
 }

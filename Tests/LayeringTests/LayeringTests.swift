@@ -3,10 +3,11 @@ import Testing
 
 /// The layers of docs/development/architecture.md. Add a new target in both places.
 private let layers: [String: Int] = [
-    "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
-    "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0, "CYaml": 0,
-    "CQRCode": 0, "CZlib": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0, "CSeccomp": 0,
-    "CSandbox": 0,
+    "CSodium": -1, "CLinux": -1, "CNetlink": -1, "CPacketCipher": -1, "CInet": -1,
+    "CFileSystem": -1, "CProcess": -1, "COpenSSL": -1, "CChecksum": -1, "CYaml": -1,
+    "CQRCode": -1, "CZlib": -1, "CLwIP": -1, "CLwIPSystem": -1, "CWebAssets": -1, "CSeccomp": -1,
+    "CSandbox": -1,
+    "MeshBase": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,
@@ -37,8 +38,7 @@ private let groupOrder: [String] = [
 private let pureGroups: Set<String> = ["Base", "Protocols", "Node"]
 
 /// Targets whose outcome depends on their inputs alone.
-private let cores = layers.filter { $0.value <= 3 && $0.key != "LinuxIO" }.keys
-    .filter { !$0.hasPrefix("C") || ["Cryptography", "Consensus", "ClusterPlan"].contains($0) }
+private let cores = layers.filter { (0...3).contains($0.value) && $0.key != "LinuxIO" }.keys
     .sorted()
 
 private struct Rule: CustomStringConvertible, Sendable {
@@ -108,7 +108,7 @@ struct LayeringTests {
                     other < layer,
                     "\(location): \(target) (layer \(layer)) imports \(module) (layer \(other))")
                 if target == "LinuxIO" {
-                    #expect(other <= 1, "\(location): LinuxIO imports layers 0 and 1 only")
+                    #expect(other <= 1, "\(location): LinuxIO imports only from C and Base")
                 }
             }
         }
@@ -192,7 +192,7 @@ struct LayeringTests {
             for dependency in dependencies.sorted() {
                 if let other = layers[dependency] {
                     // A shim may depend on the system library that it wraps.
-                    let isShim = layer == 0 && other == 0 && target.hasPrefix("C")
+                    let isShim = layer < 0 && other < 0
                     #expect(
                         other < layer || isShim,
                         "Package.swift: \(target) (\(layer)) depends on \(dependency) (\(other))")

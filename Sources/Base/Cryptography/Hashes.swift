@@ -1,3 +1,4 @@
+import COpenSSL
 import CSodium
 import MeshBase
 
@@ -6,6 +7,22 @@ package func sha256(_ bytes: [UInt8]) -> Bytes32 {
     var output = [UInt8](repeating: 0, count: 32)
     crypto_hash_sha256(&output, bytes, UInt64(bytes.count))
     return Bytes32(output).unsafelyUnwrapped
+}
+
+/// SHA-1 (RFC 3174), for the keys of Mainline DHT items. It is not collision resistant, so nothing
+/// security-critical depends on it.
+package func sha1(_ bytes: [UInt8]) -> [UInt8] {
+    var output = [UInt8](repeating: 0, count: 20)
+    copenssl_sha1(bytes, bytes.count, &output)
+    return output
+}
+
+/// SipHash-2-4 under a key of 16 bytes, in the 8 bytes that RFC 9018 puts into a DNS cookie.
+package func sipHash24(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
+    precondition(key.count == 16)
+    var output = [UInt8](repeating: 0, count: 8)
+    crypto_shorthash_siphash24(&output, bytes, UInt64(bytes.count), key)
+    return output
 }
 
 /// HMAC-SHA256 (RFC 2104) with a key of any length.

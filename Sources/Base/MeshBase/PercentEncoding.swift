@@ -8,8 +8,7 @@ package func percentEncode(_ part: String) -> String {
             UInt8(ascii: "_"), UInt8(ascii: "~"):
             result.unicodeScalars.append(Unicode.Scalar(byte))
         default:
-            let digits = String(byte, radix: 16, uppercase: true)
-            result += byte < 16 ? "%0\(digits)" : "%\(digits)"
+            result += "%" + [byte].hex.uppercased()
         }
     }
     return result
@@ -24,10 +23,10 @@ package func percentDecode(_ part: Substring) -> String? {
             bytes.append(byte)
             continue
         }
-        guard let high = rest.popFirst().flatMap(hexValue),
-            let low = rest.popFirst().flatMap(hexValue)
+        guard let escaped = [UInt8](hex: String(decoding: rest.prefix(2), as: UTF8.self))?.first
         else { return nil }
-        bytes.append(high << 4 | low)
+        bytes.append(escaped)
+        rest = rest.dropFirst(2)
     }
     return String(validating: bytes, as: UTF8.self)
 }

@@ -1,3 +1,5 @@
+import CSodium
+
 /// A deterministic random number generator with a 32-byte seed: the ChaCha20 block function (RFC
 /// 8439 section 2.3) with fast key erasure after every refill.
 ///
@@ -5,12 +7,12 @@
 /// uses a fixed seed so that runs are reproducible. Past output cannot be recovered from the
 /// current state.
 package struct SeededGenerator: RandomNumberGenerator, Sendable {
-    private var key: [UInt32]
+    private var key: [UInt8]
     private var buffer: [UInt8]
     private var position: Int
 
     package init(seed: Bytes32) {
-        key = SeededGenerator.words(seed.bytes)
+        key = seed.bytes
         buffer = []
         position = 0
     }
@@ -22,8 +24,7 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
 
     /// Mixes fresh entropy into the state: the new key depends on the old key and on `entropy`.
     package mutating func stir(_ entropy: Bytes32) {
-        let words = SeededGenerator.words(entropy.bytes)
-        for index in 0..<8 { key[index] ^= words[index] }
+        for (index, byte) in entropy.bytes.enumerated() { key[index] ^= byte }
         refill()
     }
 
@@ -62,52 +63,9 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
 
     /// Four blocks: the first 32 bytes become the next key, the rest is output.
     private mutating func refill() {
-        var output = [UInt8]()
-        output.reserveCapacity(256)
-        for counter in 0..<4 {
-            SeededGenerator.appendBlock(key: key, counter: UInt32(counter), to: &output)
-        }
-        key = SeededGenerator.words(output)
-        for index in 0..<32 { output[index] = 0 }
-        buffer = output
+        buffer = [UInt8](repeating: 0, count: 256)
+        crypto_stream_chacha20_ietf(&buffer, 256, [UInt8](repeating: 0, count: 12), key)
+        for index in 0..<32 { (key[index], buffer[index]) = (buffer[index], 0) }
         position = 32
     }
-
-    private static func words(_ bytes: [UInt8]) -> [UInt32] {
-        stride(from: 0, to: 32, by: 4).map { loadLittleEndian32(bytes, at: $0) }
-    }
-
-    private static func appendBlock(key: [UInt32], counter: UInt32, to output: inout [UInt8]) {
-        let initial: InlineArray<16, UInt32> = [
-            0x6170_7865, 0x3320_646e, 0x7962_2d32, 0x6b20_6574,
-            key[0], key[1], key[2], key[3], key[4], key[5], key[6], key[7], counter, 0, 0, 0,
-        ]
-        var state = initial
-        @inline(__always) func quarterRound(_ a: Int, _ b: Int, _ c: Int, _ d: Int) {
-            state[a] &+= state[b]
-            state[d] = rotateLeft(state[d] ^ state[a], 16)
-            state[c] &+= state[d]
-            state[b] = rotateLeft(state[b] ^ state[c], 12)
-            state[a] &+= state[b]
-            state[d] = rotateLeft(state[d] ^ state[a], 8)
-            state[c] &+= state[d]
-            state[b] = rotateLeft(state[b] ^ state[c], 7)
-        }
-        for _ in 0..<10 {
-            quarterRound(0, 4, 8, 12)
-            quarterRound(1, 5, 9, 13)
-            quarterRound(2, 6, 10, 14)
-            quarterRound(3, 7, 11, 15)
-            quarterRound(0, 5, 10, 15)
-            quarterRound(1, 6, 11, 12)
-            quarterRound(2, 7, 8, 13)
-            quarterRound(3, 4, 9, 14)
-        }
-        for index in 0..<16 { state[index] = (state[index] &+ initial[index]).littleEndian }
-        withUnsafeBytes(of: state) { output.append(contentsOf: $0) }
-    }
-}
-
-private func rotateLeft(_ value: UInt32, _ count: UInt32) -> UInt32 {
-    value << count | value >> (32 - count)
 }

@@ -1,123 +1,69 @@
-/// Hexadecimal and base64url (RFC 4648 sections 5 and 8), without Foundation.
+import CSodium
+
+// Hexadecimal and base64 (RFC 4648). libsodium converts in constant time, so these may hold secrets.
 
 extension Collection where Element == UInt8 {
     /// Lower-case hexadecimal digits.
     package var hex: String {
-        String(unsafeUninitializedCapacity: 2 * count) { text in
-            var position = 0
-            for byte in self {
-                text[position] = hexDigit(byte >> 4)
-                text[position + 1] = hexDigit(byte & 15)
-                position += 2
-            }
-            return position
+        text(capacity: 2 * count + 1) { sodium_bin2hex($0, $1, Array(self), count) }
+    }
+
+    /// Base64 with the URL-safe alphabet and no padding.
+    package var base64URL: String { base64(variant: sodium_base64_VARIANT_URLSAFE_NO_PADDING) }
+
+    /// Base64 with the standard alphabet and padding, as WireGuard keys use.
+    package var base64: String { base64(variant: sodium_base64_VARIANT_ORIGINAL) }
+
+    private func base64(variant: Int32) -> String {
+        text(capacity: sodium_base64_encoded_len(count, variant)) {
+            sodium_bin2base64($0, $1, Array(self), count, variant)
         }
-    }
-
-    /// Base64 with the URL-safe alphabet and no padding (RFC 4648 section 5).
-    package var base64URL: String {
-        encodeBase64(self, alphabet: base64URLAlphabet, padded: false)
-    }
-
-    /// Base64 with the standard alphabet and padding (RFC 4648 section 4), as WireGuard keys use.
-    package var base64: String {
-        encodeBase64(self, alphabet: base64Alphabet, padded: true)
     }
 }
 
 extension [UInt8] {
     /// Parses hexadecimal digits of either case; `nil` for an odd count or another character.
     package init?(hex text: some StringProtocol) {
-        let digits = Swift.Array(text.utf8)
-        guard digits.count.isMultiple(of: 2) else { return nil }
-        self = []
-        reserveCapacity(digits.count / 2)
-        for index in stride(from: 0, to: digits.count, by: 2) {
-            guard let high = hexValue(digits[index]), let low = hexValue(digits[index + 1]) else {
-                return nil
-            }
-            append(high << 4 | low)
-        }
+        self.init(decoding: String(text)) { sodium_hex2bin($0, $1, $2, $3, nil, $4, nil) }
     }
 
     /// Parses unpadded base64url in canonical form only. Returns `nil` for an invalid character, a
     /// dangling digit or non-zero trailing bits.
     package init?(base64URL text: some StringProtocol) {
-        guard let bytes = decodeBase64(Swift.Array(text.utf8), alphabet: base64URLAlphabet) else {
-            return nil
+        self.init(decoding: String(text)) {
+            sodium_base642bin(
+                $0, $1, $2, $3, nil, $4, nil, sodium_base64_VARIANT_URLSAFE_NO_PADDING)
         }
-        self = bytes
     }
 
     /// Parses padded standard base64 in canonical form only.
     package init?(base64 text: some StringProtocol) {
-        var digits = Swift.Array(text.utf8)
-        guard digits.count.isMultiple(of: 4) else { return nil }
-        var padding = 0
-        while digits.last == UInt8(ascii: "="), padding < 2 {
-            digits.removeLast()
-            padding += 1
+        self.init(decoding: String(text)) {
+            sodium_base642bin($0, $1, $2, $3, nil, $4, nil, sodium_base64_VARIANT_ORIGINAL)
         }
-        guard let bytes = decodeBase64(digits, alphabet: base64Alphabet) else { return nil }
-        self = bytes
+    }
+
+    private init?(decoding text: String, with decode: Decoder) {
+        // libsodium 1.0.18 reads a byte above 127 as the last digit of base64.
+        guard text.utf8.allSatisfy({ $0 < 0x80 }) else { return nil }
+        let size = text.utf8.count
+        var (bytes, count) = ([UInt8](repeating: 0, count: size + 1), 0)
+        guard decode(&bytes, size, text, size, &count) == 0 else { return nil }
+        self.init(bytes.prefix(count))
     }
 }
 
-/// The digit of a number below 16.
-private func hexDigit(_ value: UInt8) -> UInt8 {
-    value < 10 ? UInt8(ascii: "0") + value : UInt8(ascii: "a") - 10 + value
-}
-private let base64Common = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-private let base64URLAlphabet = Array((base64Common + "-_").utf8)
-private let base64Alphabet = Array((base64Common + "+/").utf8)
+/// Takes the output and its capacity, the text and its length, and a place for the output's length.
+private typealias Decoder = (
+    UnsafeMutablePointer<UInt8>, Int, UnsafePointer<CChar>, Int, UnsafeMutablePointer<Int>
+) -> Int32
 
-func hexValue(_ digit: UInt8) -> UInt8? {
-    switch digit {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
-    default: nil
-    }
-}
-
-private func encodeBase64(
-    _ bytes: some Collection<UInt8>, alphabet: [UInt8], padded: Bool
+/// - Parameter capacity: the text's length, plus 1 for the terminator that `encode` writes.
+private func text(
+    capacity: Int, _ encode: (UnsafeMutablePointer<CChar>, Int) -> UnsafeMutablePointer<CChar>?
 ) -> String {
-    var digits = [UInt8]()
-    digits.reserveCapacity((bytes.count + 2) / 3 * 4)
-    var accumulator: UInt32 = 0
-    var bits = 0
-    for byte in bytes {
-        accumulator = accumulator << 8 | UInt32(byte)
-        bits += 8
-        while bits >= 6 {
-            bits -= 6
-            digits.append(alphabet[Int(accumulator >> UInt32(bits) & 63)])
-        }
+    String(unsafeUninitializedCapacity: capacity) { buffer in
+        buffer.withMemoryRebound(to: CChar.self) { _ = $0.baseAddress.map { encode($0, capacity) } }
+        return capacity - 1
     }
-    if bits > 0 {
-        digits.append(alphabet[Int(accumulator << UInt32(6 - bits) & 63)])
-    }
-    while padded, !digits.count.isMultiple(of: 4) {
-        digits.append(UInt8(ascii: "="))
-    }
-    return String(decoding: digits, as: UTF8.self)
-}
-
-private func decodeBase64(_ digits: [UInt8], alphabet: [UInt8]) -> [UInt8]? {
-    var result = [UInt8]()
-    result.reserveCapacity(digits.count * 3 / 4)
-    var accumulator: UInt32 = 0
-    var bits = 0
-    for digit in digits {
-        guard let value = alphabet.firstIndex(of: digit) else { return nil }
-        accumulator = accumulator << 6 | UInt32(value)
-        bits += 6
-        if bits >= 8 {
-            bits -= 8
-            result.append(UInt8(truncatingIfNeeded: accumulator >> UInt32(bits)))
-        }
-    }
-    guard bits < 6, accumulator & ((1 << UInt32(bits)) - 1) == 0 else { return nil }
-    return result
 }

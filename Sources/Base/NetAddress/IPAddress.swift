@@ -1,3 +1,4 @@
+import CInet
 import MeshBase
 
 /// An IPv4 or IPv6 address without a port.
@@ -122,98 +123,17 @@ extension IPAddress {
 
 extension IPAddress: CustomStringConvertible, LosslessStringConvertible {
     public init?(_ text: String) {
-        if let value = parseIPv4(Substring(text)) {
-            self = .v4(value)
-        } else if let (high, low) = parseIPv6(text) {
-            self = .v6(high, low)
-        } else {
-            return nil
-        }
+        let isIPv6 = text.utf8.contains(UInt8(ascii: ":"))
+        var bytes = [UInt8](repeating: 0, count: isIPv6 ? 16 : 4)
+        guard !text.utf8.contains(0), inet_parse(isIPv6, text, &bytes) else { return nil }
+        self.init(bytes: bytes)
     }
 
     public var description: String {
-        switch self {
-        case .v4(let value):
-            return "\(value >> 24).\(value >> 16 & 255).\(value >> 8 & 255).\(value & 255)"
-        case .v6(0, let low) where low >> 32 == 0xFFFF:
-            return "::ffff:\(IPAddress.v4(UInt32(truncatingIfNeeded: low)))"
-        case .v6(let high, let low):
-            return formatIPv6(high, low)
+        String(unsafeUninitializedCapacity: inet_text_capacity) {
+            Int(inet_format(!isIPv4, bytes, $0.baseAddress))
         }
     }
-}
-
-private func parseIPv4(_ text: Substring) -> UInt32? {
-    let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-    guard parts.count == 4 else { return nil }
-    var value: UInt32 = 0
-    for part in parts {
-        guard (1...3).contains(part.utf8.count), part.utf8.allSatisfy({ (48...57).contains($0) }),
-            part.utf8.count == 1 || part.utf8.first != 48, let octet = UInt8(part)
-        else { return nil }
-        value = value << 8 | UInt32(octet)
-    }
-    return value
-}
-
-private func parseIPv6(_ text: String) -> (UInt64, UInt64)? {
-    guard text.utf8.contains(UInt8(ascii: ":")), text.utf8.count <= 45 else { return nil }
-    var before: [UInt16] = []
-    var after: [UInt16] = []
-    var sawGap = false
-    var rest = Substring(text)
-    if rest.hasPrefix("::") {
-        sawGap = true
-        rest = rest.dropFirst(2)
-    } else if rest.hasPrefix(":") {
-        return nil
-    }
-    while !rest.isEmpty {
-        let end = rest.firstIndex(of: ":") ?? rest.endIndex
-        let group = rest[..<end]
-        if end == rest.endIndex, group.contains("."), let tail = parseIPv4(group) {
-            let pair = [UInt16(tail >> 16), UInt16(truncatingIfNeeded: tail)]
-            if sawGap { after += pair } else { before += pair }
-            break
-        }
-        guard (1...4).contains(group.utf8.count), group.first?.isHexDigit == true,
-            let value = UInt16(group, radix: 16)
-        else { return nil }
-        if sawGap { after.append(value) } else { before.append(value) }
-        guard end != rest.endIndex else { break }
-        rest = rest[end...].dropFirst()
-        if rest.hasPrefix(":") {
-            guard !sawGap else { return nil }
-            sawGap = true
-            rest = rest.dropFirst()
-        } else if rest.isEmpty {
-            return nil
-        }
-    }
-    let known = before.count + after.count
-    guard sawGap ? known <= 7 : known == 8 else { return nil }
-    let groups = before + Array(repeating: 0, count: 8 - known) + after
-    let half = { (slice: ArraySlice<UInt16>) in slice.reduce(UInt64(0)) { $0 << 16 | UInt64($1) } }
-    return (half(groups[0..<4]), half(groups[4..<8]))
-}
-
-private func formatIPv6(_ high: UInt64, _ low: UInt64) -> String {
-    let groups = [high, low].flatMap { half in
-        [48, 32, 16, 0].map { UInt16(truncatingIfNeeded: half >> UInt64($0)) }
-    }
-    var best = 0..<0
-    var start = 0
-    while start < 8 {
-        var end = start
-        while end < 8, groups[end] == 0 { end += 1 }
-        if end - start > best.count, end - start >= 2 { best = start..<end }
-        start = max(end, start + 1)
-    }
-    let text = { (range: Range<Int>) in
-        range.map { String(groups[$0], radix: 16) }.joined(separator: ":")
-    }
-    if best.isEmpty { return text(0..<8) }
-    return text(0..<best.lowerBound) + "::" + text(best.upperBound..<8)
 }
 
 extension IPAddress: Codable {

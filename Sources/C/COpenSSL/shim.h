@@ -1,6 +1,7 @@
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
@@ -37,3 +38,14 @@ static inline int copenssl_use_own_certificate(SSL_CTX *context) {
     EVP_PKEY_free(key);
     return worked;
 }
+
+// SHA1() would load OpenSSL's configuration file and its providers, and the callers do no I/O.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+static inline void copenssl_sha1(const unsigned char *bytes, size_t count, unsigned char *digest) {
+    SHA_CTX context;
+    SHA1_Init(&context);
+    SHA1_Update(&context, bytes, count);
+    SHA1_Final(digest, &context);
+}
+#pragma GCC diagnostic pop

@@ -13,7 +13,7 @@ package struct RevokeMembership: NodeOperation, Codable {
     package init(signedEntry: [UInt8]) { entryBase64 = signedEntry.base64 }
 
     package func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
-        guard let bytes = decodeBase64(entryBase64) else {
+        guard let bytes = [UInt8](base64: entryBase64) else {
             throw APIError(
                 .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift withdraw`")
         }

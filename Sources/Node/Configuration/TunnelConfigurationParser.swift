@@ -46,7 +46,7 @@ struct TunnelConfigurationParser {
             addError(number, "the line is not UTF-8 text", fix: "save the file as UTF-8")
             return
         }
-        let content = trimmed(line[...])
+        let content = line[...].trimmed
         if content.isEmpty || content.hasPrefix(";") { return }
         if content.hasPrefix("[") {
             begin(content, number)
@@ -82,8 +82,8 @@ struct TunnelConfigurationParser {
             addError(number, "invalid syntax", fix: "use KEY = VALUE")
             return
         }
-        let key = trimmed(content[..<equals])
-        let value = trimmed(content[content.index(after: equals)...])
+        let key = content[..<equals].trimmed
+        let value = content[content.index(after: equals)...].trimmed
         let name = key.lowercased()
         switch location {
         case .nowhere:

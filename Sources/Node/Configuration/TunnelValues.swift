@@ -4,12 +4,6 @@ import NetAddress
 
 // The values of a WireGuard configuration, as wg(8) and wg-quick(8) read them.
 
-func trimmed(_ text: Substring) -> Substring {
-    var rest = text.drop { $0.isWhitespace }
-    while rest.last?.isWhitespace == true { rest.removeLast() }
-    return rest
-}
-
 /// Quotes at most 60 characters, so that a wrong file does not flood the error message. Redacts
 /// words that may be keys, which a missing line break or `=` can put in any position.
 func quoted(_ text: Substring) -> String {
@@ -37,7 +31,7 @@ func isBase64(_ byte: UInt8) -> Bool {
 }
 
 func items(_ value: Substring) -> [Substring] {
-    value.split(separator: ",").map(trimmed).filter { !$0.isEmpty }
+    value.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
 }
 
 func add(_ line: Substring, to lines: inout [String]) {

@@ -140,7 +140,7 @@ package struct CloudConfigFile: Sendable {
         text.split(separator: "\n", maxSplits: 10, omittingEmptySubsequences: false).prefix(10)
             .contains { line in
                 ["#cloud-config", "#kairos-config", "#node-config"].contains(
-                    trimmingTrailingWhitespace(line))
+                    line.trimmingSuffix(while: \.isWhitespace))
             }
     }
 
@@ -152,12 +152,6 @@ package struct CloudConfigFile: Sendable {
         return entries.map {
             Located(value: $0.key, path: "stages.\($0.key)", location: $0.location)
         }
-    }
-
-    private func trimmingTrailingWhitespace(_ line: Substring) -> Substring {
-        var line = line
-        while line.last?.isWhitespace ?? false { line.removeLast() }
-        return line
     }
 }
 

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import MeshBase
 
 /// Encodes JSON with sorted keys, so that the output is deterministic. It is safe for a terminal.
 package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws -> [UInt8] {
@@ -13,8 +12,4 @@ package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws ->
 
 package func decodeJSON<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
     try JSONDecoder().decode(type, from: Data(bytes))
-}
-
-package func decodeBase64(_ text: String) -> [UInt8]? {
-    Data(base64Encoded: text).map(Array.init)
 }

@@ -1,3 +1,4 @@
+import Cryptography
 import MeshBase
 import NetAddress
 
@@ -29,12 +30,7 @@ package struct ServerCookie: Sendable {
         for shift in [UInt32(24), 16, 8, 0] {
             result.append(UInt8(truncatingIfNeeded: seconds >> shift))
         }
-        var hash = sipHash24(result + client.bytes, key: secret)
-        for _ in 0..<8 {
-            result.append(UInt8(truncatingIfNeeded: hash))
-            hash >>= 8
-        }
-        return result
+        return result + sipHash24(result + client.bytes, key: secret)
     }
 
     /// Whether `option` contains an unexpired server cookie that this server issued to `client`.
@@ -83,46 +79,4 @@ struct CookieSecrets {
             || previous?.isValid(option, of: client, at: seconds) ?? false
         return (current.option(for: option, of: client, at: seconds), isValid)
     }
-}
-
-/// SipHash-2-4 (Aumasson and Bernstein, 2012) of `bytes` under a key of 16 bytes.
-func sipHash24(_ bytes: [UInt8], key: [UInt8]) -> UInt64 {
-    func word(_ source: [UInt8], _ start: Int, _ count: Int) -> UInt64 {
-        var value: UInt64 = 0
-        for index in 0..<count { value |= UInt64(source[start + index]) << UInt64(8 * index) }
-        return value
-    }
-    let (key0, key1) = (word(key, 0, 8), word(key, 8, 8))
-    var v0 = key0 ^ 0x736F_6D65_7073_6575
-    var v1 = key1 ^ 0x646F_7261_6E64_6F6D
-    var v2 = key0 ^ 0x6C79_6765_6E65_7261
-    var v3 = key1 ^ 0x7465_6462_7974_6573
-    func rotate(_ value: UInt64, _ count: UInt64) -> UInt64 {
-        value << count | value >> (64 - count)
-    }
-    func round() {
-        v0 &+= v1
-        v1 = rotate(v1, 13) ^ v0
-        v0 = rotate(v0, 32)
-        v2 &+= v3
-        v3 = rotate(v3, 16) ^ v2
-        v0 &+= v3
-        v3 = rotate(v3, 21) ^ v0
-        v2 &+= v1
-        v1 = rotate(v1, 17) ^ v2
-        v2 = rotate(v2, 32)
-    }
-    func mix(_ block: UInt64) {
-        v3 ^= block
-        round()
-        round()
-        v0 ^= block
-    }
-    let whole = bytes.count / 8 * 8
-    for start in stride(from: 0, to: whole, by: 8) { mix(word(bytes, start, 8)) }
-    let rest = word(bytes, whole, bytes.count - whole)
-    mix(rest | UInt64(truncatingIfNeeded: bytes.count) << 56)
-    v2 ^= 0xFF
-    for _ in 0..<4 { round() }
-    return v0 ^ v1 ^ v2 ^ v3
 }

@@ -1,3 +1,5 @@
+import MeshBase
+
 /// The start line and header fields of an HTTP/1.x message (RFC 9112 section 2).
 ///
 /// Its text is Latin-1, so that every byte is forwarded as it was received.
@@ -41,7 +43,7 @@ struct HTTPHead: Sendable {
                 line[..<colon].allSatisfy(\.isToken)
             else { return nil }
             let value = String(latin1: line[colon...].dropFirst())
-            fields.append(Field(name: String(latin1: line[..<colon]), value: value.trimmed))
+            fields.append(Field(name: String(latin1: line[..<colon]), value: value.withoutBlanks))
         }
     }
 
@@ -60,7 +62,7 @@ struct HTTPHead: Sendable {
     /// Returns the elements of a field that is a comma-separated list, in lower case.
     func elements(of name: String) -> [String] {
         values(of: name).flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
-            .map { $0.lowercased().trimmed }
+            .map { $0.lowercased().withoutBlanks }
     }
 
     /// Removes the fields that were meant for the proxy or for the connection to it.
@@ -93,10 +95,5 @@ extension String {
     }
 
     /// Without spaces and tabs at either end.
-    fileprivate var trimmed: String {
-        let isBlank = { (character: Character) in character == " " || character == "\t" }
-        var text = drop(while: isBlank)
-        while let last = text.last, isBlank(last) { text.removeLast() }
-        return String(text)
-    }
+    fileprivate var withoutBlanks: String { String(trimming { $0 == " " || $0 == "\t" }) }
 }

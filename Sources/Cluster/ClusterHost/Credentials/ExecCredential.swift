@@ -1,4 +1,4 @@
-import Glibc
+import FoundationEssentials
 
 /// What a credential plugin prints for kubectl and other programs that use client-go.
 package enum ExecCredential {
@@ -7,12 +7,7 @@ package enum ExecCredential {
     /// - Parameter renewal: when the client runs the plugin again, in seconds since 1970 on the
     ///   client's clock. Without it, the client does so only after a request has failed.
     package static func object(certificate: String, key: String, renewal: Int) -> JSONValue {
-        var (seconds, time) = (renewal, tm())
-        gmtime_r(&seconds, &time)
-        let two = { (value: Int32) in value < 10 ? "0\(value)" : "\(value)" }
-        let timestamp =
-            "\(time.tm_year + 1900)-\(two(time.tm_mon + 1))-\(two(time.tm_mday))"
-            + "T\(two(time.tm_hour)):\(two(time.tm_min)):\(two(time.tm_sec))Z"
+        let timestamp = Date(timeIntervalSince1970: Double(renewal)).formatted(.iso8601)
         return [
             "apiVersion": apiVersion, "kind": "ExecCredential",
             "status": [

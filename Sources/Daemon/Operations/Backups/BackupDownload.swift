@@ -93,7 +93,7 @@ package struct BackupDownload: Sendable {
         if isRemote { try await Task.sleep(for: Self.base64Pause) }
         let response = try await send(APIRequest(ReadBackup(id: id, offset: offset)))
         guard let answer = try? decodeJSON(ReadBackup.Answer.self, from: response),
-            let bytes = decodeBase64(answer.dataBase64)
+            let bytes = [UInt8](base64: answer.dataBase64)
         else { throw APIError.malformedResponse }
         return bytes
     }

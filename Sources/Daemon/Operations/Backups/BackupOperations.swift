@@ -2,7 +2,6 @@ import AdminLog
 import ClusterHost
 import ClusterPlan
 import Cryptography
-import FoundationEssentials
 import HTTPAPI
 import LinuxIO
 import MeshBase
@@ -109,7 +108,7 @@ package struct ReadBackup: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
         let (bytes, size) = try await node.readBackup(id, at: offset, count: Self.partSize)
-        return Answer(sizeBytes: size, dataBase64: Data(bytes).base64EncodedString())
+        return Answer(sizeBytes: size, dataBase64: bytes.base64)
     }
 }
 

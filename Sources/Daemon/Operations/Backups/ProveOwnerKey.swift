@@ -30,7 +30,7 @@ package struct ProveOwnerKey: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
-        let proof = proofBase64.flatMap { decodeBase64($0) }.flatMap {
+        let proof = proofBase64.flatMap { [UInt8](base64: $0) }.flatMap {
             try? OwnerKeyProof(decoding: $0)
         }
         let (isAccepted, wasSafe, separate) = await node.runtime.read {

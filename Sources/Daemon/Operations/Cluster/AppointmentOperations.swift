@@ -38,7 +38,7 @@ package struct PrepareRebuild: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> DutiesModel {
         let source: SeedSource =
-            fileKeyBase64.map { .backup(path: file, fileKey: decodeBase64($0) ?? []) }
+            fileKeyBase64.map { .backup(path: file, fileKey: [UInt8](base64: $0) ?? []) }
             ?? .snapshot(path: file, secrets: secrets)
         try await node.withDatastore(.refused, fix: "nothing was stopped") {
             datastore throws(HostFailure) in

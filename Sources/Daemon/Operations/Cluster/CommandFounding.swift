@@ -60,7 +60,7 @@ package struct CommandFounding: NodeOperation, Codable {
         case .found: return .found
         case .takeover: return .takeOver
         case .reset:
-            guard let bytes = resetBase64.flatMap(decodeBase64) else {
+            guard let bytes = resetBase64.flatMap([UInt8].init(base64:)) else {
                 throw APIError(
                     .invalid, "resetBase64 is missing or invalid",
                     fix: "send the signed reset in resetBase64")

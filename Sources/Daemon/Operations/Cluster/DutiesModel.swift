@@ -76,11 +76,12 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         report.hasQuorum = hasQuorum ?? true
         report.isServing = isServing ?? true
         report.needsSupersession = needsSupersession ?? false
-        let order = try? FoundingOrder(decoding: supersessionBase64.flatMap(decodeBase64) ?? [])
+        let order = try? FoundingOrder(
+            decoding: supersessionBase64.flatMap([UInt8].init(base64:)) ?? [])
         if case .supersession(let statement) = order { report.supersession = statement }
         report.policyHash = status.policyHash.flatMap { Bytes32(hex: $0) }
         report.generation = generation
-        report.facts = GenesisFacts(certified: decodeBase64(factsBase64) ?? [])
+        report.facts = GenesisFacts(certified: [UInt8](base64: factsBase64) ?? [])
         report.unendorsedHash = unendorsedHash.flatMap { Bytes32(hex: $0) }
         report.voters = voters.compactMap(parseID)
         report.hasLeaseQuorum = hasLeaseQuorum

@@ -21,7 +21,7 @@ package struct AddGuest: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> GuestAccessModel {
-        guard let bytes = decodeBase64(publicKey), let key = Bytes32(bytes) else {
+        guard let bytes = [UInt8](base64: publicKey), let key = Bytes32(bytes) else {
             throw APIError(
                 .invalid, "the public key must be 32 bytes in standard base64",
                 fix: "use the output of `wg pubkey`")

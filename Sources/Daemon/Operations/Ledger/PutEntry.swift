@@ -29,7 +29,7 @@ package struct PutEntry: NodeOperation {
         let value: [UInt8]? =
             switch (body.value, body.valueBase64) {
             case (let text?, nil): Array(text.utf8)
-            case (nil, let text?): decodeBase64(text)
+            case (nil, let text?): [UInt8](base64: text)
             default: nil
             }
         guard let value else {

@@ -32,7 +32,7 @@ package struct RestoreMesh: NodeOperation, Codable {
     }
 
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
-        let entries = entriesBase64.compactMapValues(decodeBase64)
+        let entries = entriesBase64.compactMapValues([UInt8].init(base64:))
         guard let key = Bytes32(hex: owner), entries.count == entriesBase64.count,
             let backup = try? MeshBackup(owner: NodeID(key), decoding: entries)
         else {

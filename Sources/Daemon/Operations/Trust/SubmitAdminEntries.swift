@@ -44,7 +44,7 @@ package struct SubmitAdminEntries: NodeOperation, Codable {
 
     private func secret() throws(APIError) -> SecretBytes? {
         guard let secretBase64 else { return nil }
-        guard let bytes = decodeBase64(secretBase64), bytes.count == SecretBytes.count else {
+        guard let bytes = [UInt8](base64: secretBase64), bytes.count == SecretBytes.count else {
             throw APIError(
                 .invalid, "secretBase64 is not 32 bytes in base64",
                 fix: "use `edgevpn-swift rotate`")
@@ -91,7 +91,8 @@ package struct AdminImportModel: Codable, Hashable, Sendable {
 }
 
 func decodeEntries(_ text: String) throws(APIError) -> [AdminEntry] {
-    guard let bytes = decodeBase64(text), let entries = try? AdminEntry.decode(batch: bytes) else {
+    guard let bytes = [UInt8](base64: text), let entries = try? AdminEntry.decode(batch: bytes)
+    else {
         throw APIError(
             .invalid, "entriesBase64 is not a list of admin log entries in base64",
             fix: "send the entriesBase64 of GET /v1/admin-log, or use a command that signs entries")

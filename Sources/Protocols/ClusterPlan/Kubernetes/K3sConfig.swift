@@ -1,3 +1,5 @@
+import MeshBase
+
 /// The entries of one or more K3s configuration files, in the order in which K3s reads them.
 ///
 /// The merge rules are those of K3s' pkg/configfilearg/parser.go: a later entry replaces an earlier
@@ -21,7 +23,7 @@ package struct K3sConfig: Sendable {
         let parts = items.flatMap {
             Self.listKeys.contains(key) ? $0.split(separator: ",") : [$0[...]]
         }
-        entries = [(key, appends, parts.map(Self.trimmed).filter { !$0.isEmpty })]
+        entries = [(key, appends, parts.map { String($0.trimmed) }.filter { !$0.isEmpty })]
     }
 
     /// Includes the keys that have no value.
@@ -40,11 +42,5 @@ package struct K3sConfig: Sendable {
     /// Whether a Boolean flag is on, in any spelling of Go's `strconv.ParseBool`.
     func isOn(_ key: String) -> Bool {
         ["1", "t", "true"].contains(self[key]?.last?.lowercased())
-    }
-
-    private static func trimmed(_ text: Substring) -> String {
-        var text = text.drop(while: \.isWhitespace)
-        while text.last?.isWhitespace == true { text.removeLast() }
-        return String(text)
     }
 }

@@ -68,7 +68,7 @@ enum UPnP {
             return nil
         }
         for line in lines.dropFirst() where line.lowercased().hasPrefix("location:") {
-            return URL(trimmed(line.dropFirst(9)))
+            return URL(String(line.dropFirst(9).trimmed))
         }
         return nil
     }
@@ -100,7 +100,7 @@ enum UPnP {
         var controls: [Control] = []
         for service in serviceTypes {
             for block in elements("service", in: body) where block.contains(service) {
-                guard let path = elements("controlURL", in: block).first.map({ trimmed($0[...]) })
+                guard let path = elements("controlURL", in: block).first.map({ String($0.trimmed) })
                 else { continue }
                 if let there = URL(path) {
                     // Never follow a control URL to another host.
@@ -158,7 +158,7 @@ enum UPnP {
     /// Whether a gateway's response shows that the mapping points to `client`.
     static func names(_ client: IPAddress, in reply: (status: Int, body: String)) -> Bool {
         reply.status == 200
-            && elements("NewInternalClient", in: reply.body).first.map { trimmed($0[...]) }
+            && elements("NewInternalClient", in: reply.body).first.map { String($0.trimmed) }
                 == "\(client)"
     }
 
@@ -211,12 +211,5 @@ enum UPnP {
             rest = rest[closing.upperBound...]
         }
         return result
-    }
-
-    private static func trimmed(_ text: Substring) -> String {
-        var text = text
-        while let first = text.first, first.isWhitespace { text.removeFirst() }
-        while let last = text.last, last.isWhitespace { text.removeLast() }
-        return String(text)
     }
 }

@@ -181,7 +181,7 @@ extension ShowAdminLog.Answer {
 }
 
 private func decodeEntries(_ text: String) throws -> [AdminEntry] {
-    guard let entries = try? AdminEntry.decode(batch: decodeBase64(text) ?? []) else {
+    guard let entries = try? AdminEntry.decode(batch: [UInt8](base64: text) ?? []) else {
         throw APIClientError.invalidResponse("the admin log cannot be decoded")
     }
     return entries
