@@ -98,7 +98,7 @@ struct ProcessSecretTests {
         try Program.withDirectory { directory in
             let pipe = "\(directory)/config"
             #expect(mkfifo(pipe, 0o600) == 0)
-            let token = try Program.run(["token", "new", "--no-found"]).lines[0]
+            let token = try Program.run(["token", "new", "--no-bootstrap"]).lines[0]
             let process = Process()
             process.executableURL = URL(fileURLWithPath: Program.path)
             process.arguments =

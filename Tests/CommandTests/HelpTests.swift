@@ -115,11 +115,9 @@ struct HelpTests {
         #expect(outcome.code == 3 && outcome.errors.contains("--force"))
     }
 
-    @Test(
-        "--no-bootstrap and --no-found create a token without a policy",
-        arguments: ["--no-bootstrap", "--no-found"])
-    func noBootstrap(_ flag: String) throws {
-        let made = try Program.run(["token", "new", flag])
+    @Test("--no-bootstrap creates a token without a policy")
+    func noBootstrap() throws {
+        let made = try Program.run(["token", "new", "--no-bootstrap"])
         #expect(made.code == 0 && !made.errors.contains("note:"))
         let summary = try summary(of: made.output)
         #expect(summary["policy"] == nil && summary["founder"] == nil)

@@ -36,12 +36,12 @@ struct TokenCommandTests {
     func adminKeyIsSavedWithoutOverwriting() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/root.key"
-            let made = try Program.run(["token", "new", "--no-found", "--admin-key", file])
+            let made = try Program.run(["token", "new", "--no-bootstrap", "--admin-key", file])
             #expect(made.code == 0 && made.errors.isEmpty)
             #expect(try Program.mode(of: file) == 0o600)
             let content = try String(contentsOfFile: file, encoding: .utf8)
             #expect(content.hasPrefix("evpnadmin1"))
-            let again = try Program.run(["token", "new", "--no-found", "--admin-key", file])
+            let again = try Program.run(["token", "new", "--no-bootstrap", "--admin-key", file])
             #expect(again.code == 1 && again.output.isEmpty)
             #expect(try String(contentsOfFile: file, encoding: .utf8) == content)
         }
@@ -63,7 +63,7 @@ struct TokenCommandTests {
         "token new rejects an invalid bootstrap policy",
         arguments: [
             ["--nodes", "3", "--disk-losses", "3"], ["--nodes", "0"], ["--nodes", "65"],
-            ["--servers", "3", "--no-found"], ["--genesis", "designated:abc", "--nodes", "1"],
+            ["--servers", "3", "--no-bootstrap"], ["--genesis", "designated:abc", "--nodes", "1"],
             ["--genesis", "voters", "--nodes", "3"], ["--nodes", "three"],
         ])
     func newRejectsInvalidPolicy(_ arguments: [String]) throws {
@@ -148,7 +148,7 @@ struct TokenCommandTests {
 
     @Test("A corrupt token is rejected and not echoed")
     func corruptTokenIsNotEchoed() throws {
-        let token = try Program.run(["token", "new", "--no-found"]).lines[0]
+        let token = try Program.run(["token", "new", "--no-bootstrap"]).lines[0]
         for text in [String(token.dropLast()), token + "x", "nonsense-\(token)", ""] {
             let shown = try Program.run(
                 ["token", "show", "--token-file", "/dev/stdin"], input: text)

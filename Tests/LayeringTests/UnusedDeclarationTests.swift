@@ -10,12 +10,13 @@ import Testing
         "checkIsolated", "unownedExecutor", "debugDescription",  // Swift
         "Default", "PlaceHolder",  // fields that Kairos reads
         "allocateLoadBalancerNodePorts",  // a field that Kubernetes reads
+        "openExits", "checkpointBlockers",  // fields of the released API
         "Program",  // @main
     ]
 
     /// Names that only tests use, because they have no other access to that behavior.
     private static let forTests: Set<String> = [
-        "knownSources", "knownOwners", "allSupport", "skipsUnknown", "enterNew",
+        "knownSources", "knownOwners", "enterNew",
         "recordedDatagrams", "isPulling", "confinesGuests",
     ]
 

@@ -82,7 +82,6 @@ struct ReleasedStateTests {
             #expect(hostnames.sorted() == ["n2", "n3"])
             #expect(
                 node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .unnumbered })
-            #expect(!node.members.allSupport(.skipsUnknown, at: Self.now.boot))
             let founding = node.cluster.founding.view
             #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)
             #expect(founding.votersSeen.count == 3)

@@ -64,7 +64,7 @@ struct LargeMesh: Sendable {
             }
             var unused: [SwimAction] = []
             swim.admit(node)
-            swim.setReadsSummaries(true, for: node)
+            swim.noteIntroduction(of: node)
             swim.heard(from: node, at: start, into: &unused)
         }
         ledgers = keys.map {

@@ -120,7 +120,7 @@ struct DiscoverySecretTests {
         try world.require("all confirm", within: 25) { publishing($0).isEmpty }
     }
 
-    @Test("A member of an earlier release keeps the token's secret in use, unlike an ephemeral one")
+    @Test("An ephemeral member does not keep the token's secret in use")
     func membersThatNeverConfirm() throws {
         let world = try mesh(usesDHT: false)
         world.shutDown(2)
@@ -133,10 +133,5 @@ struct DiscoverySecretTests {
             try $0.close(.token, keeping: Dictionary(members) { $1 }, secret: secret(1))
         }
         try world.require("the ephemeral node does not count", within: 2) { publishing($0).isEmpty }
-        // The node publishes its own facts once more, when its hostname is established.
-        world.run(until: world.now + .seconds(20))
-        // Such a member's facts have no confirmation.
-        try world.reportRelease(.confinesGuests, on: 1)
-        try world.require("n0 falls back", within: 85) { publishing($0) == [0] }
     }
 }

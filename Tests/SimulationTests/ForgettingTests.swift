@@ -177,19 +177,4 @@ struct ForgettingTests {
         world.rejoin()
         try world.require("n0 learns of it", within: 60) { isShown(machine, on: [0], $0) }
     }
-
-    @Test("While an earlier release is present, an ephemeral node is hidden but still replicated")
-    func earlierRelease() throws {
-        let world = try mesh(3, ephemeral: [2])
-        let job = try world.id(of: 2)
-        // Each node publishes its own facts once more, when its hostname is established.
-        world.run(until: world.now + .seconds(25))
-        try world.reportRelease(.confinesGuests, on: 1)
-        world.shutDown(2)
-        try world.require("it is hidden", within: 15) { !isShown(job, on: [0], $0) }
-        world.run(until: world.now + .seconds(15))
-        #expect(storedEntries(0, world) == 11)
-        try world.reportRelease(.current, on: 1)
-        try world.require("it is erased", within: 25) { storedEntries(0, $0) == 8 }
-    }
 }

@@ -91,7 +91,7 @@ struct InvitationTests {
         let late = try mesh.id(2)
         try mesh.submit(key: owner) { try $0.admit([late], assigning: [:]) }
         mesh.run(30)
-        #expect(try mesh.node(0).members.values.allSatisfy { !$0.predates(.current) })
+        #expect(try mesh.node(0).members.values.allSatisfy { !$0.isOutdated })
 
         let earlier = try #require(invitation.invitationIssuer)
         let later = try #require(try mesh.invite(key: owner).invitationIssuer)

@@ -80,16 +80,6 @@ import Testing
         #expect(world.health(on: server)?.placement.moves.count == 1)
     }
 
-    @Test("A machine of an earlier release is reported")
-    func earlierRelease() throws {
-        let world = try oneServer(machines: 3)
-        try world.reportRelease(.protectsRunningCluster, on: 2)
-        let expected = [try world.id(of: 2)]
-        try world.require("the release is known", within: 5) { world in
-            world.health(on: 0).flatMap { world.node(of: 0)?.machinesIgnoringScale($0) } == expected
-        }
-    }
-
     @Test(
         "A cluster scales with every kind of token",
         arguments: Deployment.Token.allCases.filter { $0 != .meshOnly })

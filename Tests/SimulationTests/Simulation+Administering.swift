@@ -30,15 +30,4 @@ extension Simulation {
         let result = perform(on: index) { $0.trust.submit(command, &$0.context) }
         try #require(result?.rejected.isEmpty == true)
     }
-
-    /// Makes a node publish facts that have only this release.
-    func reportRelease(_ release: ProtocolRelease, on index: Int) throws {
-        var facts = MachineFacts()
-        facts.release = release
-        try perform(on: index) {
-            try $0.records.put(
-                bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded,
-                &$0.context)
-        }
-    }
 }

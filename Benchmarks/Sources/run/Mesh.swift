@@ -55,7 +55,7 @@ extension Lab {
     /// Creates a token for a new mesh and returns the path of its file.
     func newToken(binary: String, file: String) throws -> String {
         let made = try execute([
-            binary, "token", "new", "--no-found", "--dht", "off", "--admin-key",
+            binary, "token", "new", "--no-bootstrap", "--dht", "off", "--admin-key",
             "\(directory)/\(file).key",
         ])
         guard made.output.split(separator: "\n").count == 1 else {

@@ -18,19 +18,11 @@ package enum Doctor {
     package static func report(client: APIClient, slowClient: APIClient) async -> DoctorReport {
         do throws(APIClientError) {
             let status = try await client.ask(ShowStatus())
-            do throws(APIClientError) {
-                let report = try await slowClient.ask(RunDoctor())
-                return DoctorReport(
-                    hostname: report.hostname,
-                    findings: report.findings
-                        + nextStartFindings(client, mesh: status.mesh?.id, besides: report.findings)
-                )
-            } catch {
-                guard case .answered(let problem) = error, problem.kind == .notFound else {
-                    throw error
-                }
-                return await RunDoctor.perform(through: client, status: status)
-            }
+            let report = try await slowClient.ask(RunDoctor())
+            return DoctorReport(
+                hostname: report.hostname,
+                findings: report.findings
+                    + nextStartFindings(client, mesh: status.mesh?.id, besides: report.findings))
         } catch {
             let ciphers = (try? CipherSelection.make().map(PacketCipherModel.init)) ?? []
             return DoctorReport(

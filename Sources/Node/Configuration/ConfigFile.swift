@@ -27,7 +27,9 @@ package struct ConfigFile: Codable, Sendable {
             return problems.append(
                 problem("duplicate key \(quoted(key))", fix: "remove one of the two"))
         }
-        guard let option = NodeOption(rawValue: key) else {
+        // A stored file may have the former name.
+        guard let option = NodeOption(rawValue: key == "founding-log" ? "bootstrap-log" : key)
+        else {
             let fix = suggestion(for: key, among: NodeOption.allCases.map(\.rawValue))
             return problems.append(problem("unknown key \(key)", fix: fix))
         }
@@ -37,9 +39,10 @@ package struct ConfigFile: Codable, Sendable {
         }
         guard isList || !values.isEmpty else { return }
         guard settings[option] == nil else {
-            let names = option.names.joined(separator: " and ")
             return problems.append(
-                problem("\(names) are the same option", fix: "remove one of the two"))
+                problem(
+                    "bootstrap-log and founding-log are the same option",
+                    fix: "remove one of the two"))
         }
         settings[option] = Setting(
             option: option, values: values, source: .file, path: path, line: line)

@@ -239,7 +239,7 @@ extension NodeOption {
     package static let clusterPorts = NodeOption(
         "cluster-ports", "auto|open|closed",
         "Choose whether hosts outside the mesh can reach the cluster's API, kubelet, etcd and "
-            + "registry. auto closes them in a new cluster, unless this machine has a tls-san. "
+            + "registry. auto closes them, unless this machine has a tls-san. "
             + "Revoking a cluster machine closes them too. (default: auto)",
         takes: "auto, open or closed", { ClusterPortMode(rawValue: $0) }
     ) { $0.clusterPorts = $1 }

@@ -66,7 +66,7 @@ extension NodeOption {
         "bootstrap-log", "file",
         "Record the cluster bootstrap in this file, for `simulate --replay`. (default: none)",
         takes: "an absolute path", absolutePath
-    ) { $0.foundingLog = $1 }.withFormerName("founding-log")
+    ) { $0.foundingLog = $1 }
 
     package static let api = NodeOption(
         "api", "address",

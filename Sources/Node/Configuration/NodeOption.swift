@@ -33,8 +33,6 @@ package struct NodeOption: Sendable {
     package private(set) var authority: Authority = .configuration
     /// A description of the accepted values; `nil` if they depend on the datastores.
     package private(set) var acceptedValues: String?
-    /// The name in an earlier release, which still works as a flag, a key and a variable.
-    package private(set) var formerName: String?
     /// `nil` if the accepted values depend on the datastores.
     private var isValid: (@Sendable (String) -> Bool)?
     /// The name of edgevpn's equivalent environment variable.
@@ -124,12 +122,6 @@ package struct NodeOption: Sendable {
         return option
     }
 
-    func withFormerName(_ name: String) -> NodeOption {
-        var option = self
-        option.formerName = name
-        return option
-    }
-
     func settable(by authority: Authority) -> NodeOption {
         var option = self
         option.authority = authority
@@ -171,21 +163,17 @@ extension NodeOption: CaseIterable {
     package var isSettableByPolicy: Bool { authority >= .policy }
 
     package init?(rawValue: String) {
-        let isNamed = { (option: NodeOption) in
-            option.rawValue == rawValue || option.formerName == rawValue
+        guard let option = NodeOption.allCases.first(where: { $0.rawValue == rawValue }) else {
+            return nil
         }
-        guard let option = NodeOption.allCases.first(where: isNamed) else { return nil }
         self = option
     }
 
     package var flag: String { "--\(rawValue)" }
 
-    /// The current name, then the former name.
-    package var names: [String] { [rawValue] + (formerName.map { [$0] } ?? []) }
-
     /// This project's variable names, followed by edgevpn's.
     package var environmentNames: [String] {
-        names.map { "EDGEVPN_" + $0.uppercased().replacing("-", with: "_") }
+        ["EDGEVPN_" + rawValue.uppercased().replacing("-", with: "_")]
             + (edgevpnName.map { [$0] } ?? [])
     }
 

@@ -198,9 +198,6 @@ package struct Node {
                 records.resetClaimPriority(mesh, &context)
                 cluster.stepFounding(.datastoreFenced, &context)
             }
-            if case .refused(let joiner, _, .withoutPodRoutes) = report {
-                routes.warnOutdatedJoiner(joiner, machines, &context)
-            }
         case .timeout:
             break
         }

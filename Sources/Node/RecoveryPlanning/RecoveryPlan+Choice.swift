@@ -15,13 +15,6 @@ extension RecoveryPlan {
                 "this mesh has no bootstrap policy", fix: "there is no cluster to keep")
         }
         question = .onTerminal("Keep this history, and discard the others?")
-        // A node of 0.4.0 does not report the other cluster.
-        if !state.isCurrent, case .founder(let founder) = selection {
-            steps = [
-                "the cluster that \(state.label(founder)) bootstrapped: keeps running", Self.losers,
-            ]
-            return choose(founder, policyHash: policyHash, state)
-        }
         let kept = try Self.history(selection, state)
         let others = ([duties.cluster] + duties.rivals).filter { $0 != kept }
         summary = "kept the history \(kept.name)"
@@ -48,10 +41,6 @@ extension RecoveryPlan {
             sparing: spared, state)
         try continueFencingNumbers(of: kept, over: others, state)
         endAdmissions(ofFoundersOf: others.filter { $0.id != kept.id }, keeping: kept, state)
-        warnOfMembers(
-            before: others.contains(where: kept.sharesBootstrap)
-                ? .keepsHistories : .protectsRunningCluster,
-            that: "ignores this choice", state)
     }
 
     private static let losers: String =

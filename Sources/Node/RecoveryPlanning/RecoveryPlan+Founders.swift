@@ -38,11 +38,6 @@ extension RecoveryPlan {
                 "this is a backup of \(manifest.datastore), and this node runs with --cluster \(state.duties.datastore)",
                 fix: "restart the node with --cluster \(manifest.datastore)")
         }
-        guard state.isCurrent else {
-            throw RecoveryRefusal(
-                "the running node is an earlier release, which cannot restore the mesh's members",
-                fix: "restart the node with this release")
-        }
         let log = try Self.log(of: state, with: mesh)
         let revoked = state.revoked.union(log.revoked).union(mesh.withdrawn)
         owner = log.owner
@@ -132,7 +127,7 @@ extension RecoveryPlan {
         var facts = state.duties.facts
         facts.isAdopted = true
         // Its clients reach it over the LAN.
-        facts.setPorts(closed: false)
+        facts.closesPorts = false
         steps = effects
         try appointThisMachine(.adopt, facts: facts, state)
         question = .always("Adopt this K3s? All its pods restart.")
@@ -151,7 +146,7 @@ extension RecoveryPlan {
         question = .onTerminal("Discard the cluster and bootstrap an empty one?")
         guard let founder else { return try planElection(state) }
         var facts = duties.facts
-        facts.setPorts(closed: true)
+        facts.closesPorts = true
         steps = ["\(state.label(founder)): bootstraps an empty cluster at once"]
         steps += Self.followers(state)
         summary = "appointed \(state.label(founder)) as the founder"
@@ -210,19 +205,15 @@ extension RecoveryPlan {
                 "this machine cannot be the founder: \(problem)",
                 fix: "correct that, or run the command on a machine that can be a server")
         }
-        // A node of 0.4.0 lists no cluster, so those of 0.5.0 follow only its next generation.
-        let skips = duty != .bootstrap && state.isCurrent
+        let skips = duty != .bootstrap
         let generation = try state.duties.nextGeneration(
             after: known, skipping: skips ? Self.skippedGenerations(by: state.node) : 0)
-        contactsSurvivors = state.isCurrent && duty != .adopt
+        contactsSurvivors = duty != .adopt
         if contactsSurvivors { steps.append("membership: the owner key admits this machine") }
         if (log ?? state.log.state).policy?.content.isEmpty == false {
             steps.append(
                 "access policy: stays, and treats this machine as a server; apply your policy file again to give it other rules"
             )
-            warnOfMembers(
-                before: .protectsRunningCluster,
-                that: "accepts only the servers that the access policy lists", state)
         }
         appoint(state.node, duty, generation: generation, facts: facts, state)
         if duty != .bootstrap { ownGeneration = generation }
@@ -236,7 +227,6 @@ extension RecoveryPlan {
         replacePresentData(
             by: BootstrapID(generation: generation, founder: founder),
             duty == .bootstrap ? .none : .confirmation, state)
-        warnOfMembersWithoutAppointments(state)
         orders.append(
             .appointment(duty, subject: founder.bytes, generation: generation, facts: facts.encoded)
         )
@@ -269,11 +259,7 @@ extension RecoveryPlan {
                         fix: "if they return, they keep their data until you choose a history"))
                 continue
             }
-            // Earlier releases know only the bootstrap's ID, which lists each of its histories.
-            let hasEarlier = servers.contains {
-                state.member($0).map { $0.release < .keepsHistories } == true
-            }
-            listed += hasEarlier ? [history.id] : history.listing(besides: known)
+            listed += history.listing(besides: known)
         }
         supersede(listed, by: successor, .order, state)
     }

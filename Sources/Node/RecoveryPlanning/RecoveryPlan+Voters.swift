@@ -34,7 +34,6 @@ extension RecoveryPlan {
                     "if the previous lease voters are only cut off, both sides can grant a lease until they meet",
                     fix: "the new holders have higher fencing numbers"))
         }
-        warnOfMembersWithoutAppointments(state)
         orders.append(
             .appointment(
                 .leaseVoter, subject: server.bytes, generation: try duties.nextGeneration()))

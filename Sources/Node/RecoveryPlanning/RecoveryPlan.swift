@@ -108,7 +108,7 @@ package struct RecoveryPlan: Sendable {
         _ clusters: [BootstrapID], by successor: BootstrapID, _ kind: Supersession.Kind,
         sparing spared: [BootstrapID] = [], _ state: RecoveryState
     ) {
-        guard !clusters.isEmpty, state.isCurrent else { return }
+        guard !clusters.isEmpty else { return }
         let previous = state.duties.supersession
         var seen = Set([successor] + spared)
         let replaced = (clusters + (previous?.replaced ?? [])).filter { seen.insert($0).inserted }
@@ -116,25 +116,6 @@ package struct RecoveryPlan: Sendable {
             .supersession(
                 kind, number: (previous?.number ?? 0) &+ 1, successor: successor, replaced: replaced
             ))
-    }
-
-    /// Warns of the online machines of the cluster whose release is before `release`.
-    mutating func warnOfMembers(
-        before release: ProtocolRelease, that behavior: String, isBlocking: Bool = false,
-        _ state: RecoveryState
-    ) {
-        let earlier = state.members.filter { $0.isOnline && $0.role != nil && $0.release < release }
-        guard !earlier.isEmpty else { return }
-        risks.append(
-            AdminRisk(
-                isBlocking && earlier.contains { $0.role == .server } ? .force : .none,
-                "these machines run a release that \(behavior): \(state.labels(earlier.map(\.id)))",
-                fix: "upgrade them, and they follow it"))
-    }
-
-    mutating func warnOfMembersWithoutAppointments(_ state: RecoveryState) {
-        warnOfMembers(
-            before: .followsAppointments, that: "ignores the appointment", isBlocking: true, state)
     }
 }
 

@@ -10,17 +10,15 @@ package struct RecoveryState: Sendable {
         package let id: NodeID
         package let hostname: String?
         package let isOnline: Bool
-        package let release: ProtocolRelease
         /// The role in the datastore now, and the highest that the machine has ever had.
         package var role: DatastoreRole?
         package var highestRole: DatastoreRole?
         package var credential: Credential?
 
-        package init(id: NodeID, hostname: String?, isOnline: Bool, release: ProtocolRelease) {
+        package init(id: NodeID, hostname: String?, isOnline: Bool) {
             self.id = id
             self.hostname = hostname
             self.isOnline = isOnline
-            self.release = release
         }
     }
 
@@ -50,8 +48,7 @@ package struct RecoveryState: Sendable {
         let members = report.members.map { found in
             var member = Member(
                 id: found.id, hostname: names[found.id],
-                isOnline: node.isOnline(found.id),
-                release: found.release)
+                isOnline: node.isOnline(found.id))
             if view.agents.contains(where: { $0.node == found.id }) { member.role = .agent }
             if view.members.contains(where: { $0.node == found.id }) { member.role = .server }
             member.highestRole = roles[found.id]
@@ -64,9 +61,6 @@ package struct RecoveryState: Sendable {
     }
 
     func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
-
-    /// Whether this node's release reads a ``Supersession`` and restores the mesh from a backup.
-    var isCurrent: Bool { member(node).map { $0.release >= .protectsRunningCluster } ?? false }
 
     func label(_ id: NodeID) -> String { Self.label(id, hostname: member(id)?.hostname) }
 

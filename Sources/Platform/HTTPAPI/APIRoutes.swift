@@ -141,7 +141,9 @@ package struct APIRoutes: Sendable {
         guard path.hasPrefix("/"), !found.isEmpty else {
             throw APIError(
                 .notFound, "unknown API path \(request.target.prefix(100))",
-                fix: "check the path; API paths start with /v1/, for example /v1/status")
+                fix:
+                    "if the command is newer than the node, restart or upgrade the node; API paths start with /v1/, for example /v1/status"
+            )
         }
         guard let match = found.first(where: { $0.endpoint.route.method == request.method }) else {
             throw APIError(

@@ -13,7 +13,7 @@ package struct CrashRecord: Hashable, Sendable {
     package var isStart: Bool
     /// The SHA-256 hashes of the ledger entries that were still being processed.
     package var entries: [Bytes32]
-    /// The time and the message of ``CrashLog``. Releases up to 0.3.0 do not write it.
+    /// The time and the message of ``CrashLog``.
     package var location: String?
 
     package init(isStart: Bool, entries: [Bytes32], location: String? = nil) {
@@ -30,8 +30,6 @@ package struct CrashRecord: Hashable, Sendable {
         let found = contents(of: file)
         var cleared = found
         cleared.replaceSubrange(..<recordSize, with: repeatElement(0, count: recordSize))
-        // A crash of this release resets the last byte, and one of an earlier release does not.
-        cleared[cleared.count - 1] = 1
         // Allocate the space now, because the disk may be full at the time of a crash.
         guard pwrite(file, cleared, cleared.count, 0) >= recordSize else {
             throw SystemCallError("write the crash record", closing: file)
@@ -68,7 +66,7 @@ package struct CrashRecord: Hashable, Sendable {
         isStart = bytes[4] != 0
         let count = min(Int(bytes[5]), Int(CLINUX_TRAP_ENTRIES))
         entries = (0..<count).compactMap { Bytes32(bytes.dropFirst(6 + 32 * $0).prefix(32)) }
-        location = bytes.last == 0 ? Self.location(in: bytes) : nil
+        location = Self.location(in: bytes)
     }
 
     /// Marks the calling thread as the one that handles external input.

@@ -3,7 +3,6 @@ import MeshBase
 
 /// The sync state of a connected peer.
 struct LedgerPeer: Sendable {
-    let pullsOwners: Bool
     /// When to send the next digest. `nil` if the ledgers are not known to differ.
     var syncAt: BootInstant?
     /// The interval between digests while the ledgers differ.
@@ -22,15 +21,13 @@ struct LedgerPeer: Sendable {
 
 extension LedgerState {
     /// Handles a new tunnel to `node`. Both sides send a digest as soon as they may.
-    ///
-    /// - Parameter pullsOwners: whether the peer understands ``LedgerMessage/haveOwners(_:)``.
     package mutating func peerConnected(
-        _ node: NodeID, pullsOwners: Bool = true, at now: BootInstant,
+        _ node: NodeID, at now: BootInstant,
         random: inout SeededGenerator,
         into actions: inout [LedgerAction]
     ) {
         guard node != local, peers[node] != nil || peers.count < LedgerLimits.peers else { return }
-        peers[node] = LedgerPeer(pullsOwners: pullsOwners)
+        peers[node] = LedgerPeer()
         if nextAntiEntropy == nil {
             nextAntiEntropy = now + random.duration(in: .seconds(5)...LedgerTiming.antiEntropy)
         }

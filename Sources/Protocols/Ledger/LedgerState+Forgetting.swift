@@ -3,8 +3,8 @@ import MeshBase
 // Erases the entries of owners that are gone, without a replicated tombstone.
 //
 // 1. The caller marks an owner as forgotten. The mark covers its current certificate entry.
-// 2. While `erasesForgotten` is set, the owner's entries are erased and that certificate entry is
-//    rejected, which keeps out all others. A peer that sends it is notified, and can do the same.
+// 2. The owner's entries are erased, and that certificate entry is rejected, which keeps out all
+//    others. A peer that sends it is notified, and can do the same.
 // 3. The mark ends when the owner is seen alive or writes its certificate entry again.
 
 /// An owner that is gone.
@@ -30,7 +30,7 @@ extension LedgerState {
         reportedAlive.removeAll { $0 == owner }
     }
 
-    /// Marks an owner for the next ``setErasesForgotten(_:into:)``.
+    /// Marks an owner for the next ``eraseForgotten(into:)``.
     package mutating func markForgotten(_ owner: NodeID, at now: BootInstant) {
         guard owner != local, let certificate = held(.certificate(of: owner)) else { return }
         if forgotten.count >= LedgerLimits.forgottenOwners,
@@ -41,12 +41,7 @@ extension LedgerState {
         forgotten[owner] = ForgottenOwner(certificateVersion: certificate.entry.version, since: now)
     }
 
-    /// Erases and rejects the entries of forgotten owners, or replicates them like any others.
-    ///
-    /// Pass `false` while a peer cannot erase them, because it would resend them indefinitely.
-    package mutating func setErasesForgotten(_ erases: Bool, into actions: inout [LedgerAction]) {
-        erasesForgotten = erases
-        guard erases else { return }
+    package mutating func eraseForgotten(into actions: inout [LedgerAction]) {
         for owner in order where isForgotten(owner) { forget(owner, into: &actions) }
     }
 
@@ -66,7 +61,7 @@ extension LedgerState {
     }
 
     func rejectsAsForgotten(_ entry: LedgerEntry) -> Bool {
-        guard erasesForgotten, entry.id.isCertificate, let mark = forgotten[entry.owner] else {
+        guard entry.id.isCertificate, let mark = forgotten[entry.owner] else {
             return false
         }
         return entry.version <= mark.certificateVersion

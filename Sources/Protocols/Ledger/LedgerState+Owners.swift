@@ -15,7 +15,7 @@ extension LedgerState {
         into actions: inout [LedgerAction]
     ) {
         guard !surplus.isEmpty else { return }
-        if order.count > LedgerLimits.smallLedgerOwners, peers[peer]?.pullsOwners == true {
+        if order.count > LedgerLimits.smallLedgerOwners {
             let handles = surplus.prefix(LedgerMessage.wantedOwners).map(\.bytes.prefix64)
             reply(.haveOwners(handles), to: peer, at: now, into: &actions)
         } else {

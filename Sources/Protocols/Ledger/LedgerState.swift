@@ -34,7 +34,6 @@ package struct LedgerState: Sendable {
     var reportedAlive: [NodeID] = []
     /// Owners that are gone; see LedgerState+Forgetting.swift.
     var forgotten: [NodeID: ForgottenOwner] = [:]
-    var erasesForgotten = false
     /// From the latest `forgotten` message.
     var forgottenByPeers: [NodeID] = []
 

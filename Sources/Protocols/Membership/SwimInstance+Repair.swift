@@ -2,10 +2,8 @@ import MeshBase
 
 /// Transfers the table to a new member, and repairs the tables of members that missed a rumor.
 extension SwimInstance {
-    /// Records whether a member understands summaries. Early 0.1.0 builds reject a message with one.
-    package mutating func setReadsSummaries(_ reads: Bool, for node: NodeID) {
-        members[node]?.readsSummaries = reads
-    }
+    /// Records that a member has introduced itself, and so can be asked for its table.
+    package mutating func noteIntroduction(of node: NodeID) { members[node]?.isIntroduced = true }
 
     /// Sends `peer` the rows of the buckets in which its summary differs.
     ///
@@ -83,7 +81,7 @@ extension SwimInstance {
         let isMetered = plan.dependsOnMeteredLinks
         guard isMetered || members.count <= countAtTableRequest else { return }
         let readers = probeTargets.filter {
-            members[$0]?.readsSummaries == true && (!isMetered || plan.metered.contains($0))
+            members[$0]?.isIntroduced == true && (!isMetered || plan.metered.contains($0))
         }
         guard let target = readers.randomElement(using: &random) else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
@@ -100,15 +98,5 @@ extension SwimInstance {
         merge(row, at: now, into: &actions)
         // The row is new only to this node.
         if known?.state == .unknown { queue[row.subject] = nil }
-    }
-
-    /// Returns the next few rows for a member of an earlier release, which has no other way to
-    /// learn the table.
-    mutating func nextFillers(at now: BootInstant) -> [Rumor] {
-        let count = isSettled(at: now) ? SwimLimits.idleFillerRumors : SwimLimits.fillerRumors
-        return (0..<min(count, order.count)).compactMap { _ in
-            fillerCursor = (fillerCursor + 1) % order.count
-            return row(of: order[fillerCursor])
-        }
     }
 }

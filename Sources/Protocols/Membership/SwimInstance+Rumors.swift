@@ -323,14 +323,13 @@ extension SwimInstance {
 
 extension SwimInstance {
     /// Sends a message with as many rumors as fit: first the one that the receiver must refute,
-    /// then queued rumors (least transmitted first), then table rows for an earlier release.
+    /// then queued rumors (least transmitted first).
     mutating func send(
         _ kind: SwimMessage.Kind, to target: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
     ) {
         var message = SwimMessage(kind: kind, incarnation: incarnation)
-        let readsSummaries = members[target]?.readsSummaries == true
-        if kind != .gossip, readsSummaries { message.summary = summary }
+        if kind != .gossip { message.summary = summary }
         var room = SwimLimits.messageBytes - message.overhead
         func add(_ rumor: Rumor) -> Bool {
             guard rumor.encodedCount <= room,
@@ -354,9 +353,6 @@ extension SwimInstance {
             if queued.sent + 1 >= min(limit, queued.isArrival ? timing.gossipFanout : limit) {
                 queue[subject] = nil
             }
-        }
-        if kind != .gossip, !readsSummaries {
-            for rumor in nextFillers(at: now) { _ = add(rumor) }
         }
         actions.append(.send(to: target, message.encode()))
     }

@@ -52,8 +52,6 @@ package struct SwimInstance: Sendable {
     var queue: [NodeID: QueuedRumor] = [:]
     var nextGossip: BootInstant?
     var nextRevive: BootInstant
-    /// The index in `order` of the last table row used to fill a message.
-    var fillerCursor = 0
     var repairCursor = 0
     var lastRepair: BootInstant?
     /// Limits the responses to peers' requests for rows.
@@ -103,7 +101,7 @@ struct SwimMember: Sendable {
     var lastHeard: BootInstant?
     var suspicion: Suspicion?
     var leftAt: BootInstant?
-    var readsSummaries = false
+    var isIntroduced: Bool = false
 }
 
 /// The one probe in progress.

@@ -12,10 +12,6 @@ enum SwimLimits {
     static let relays = 64
     /// Lifeguard's ceiling of the local health multiplier.
     static let localHealth = 8
-    /// Table rows added to each probe for a member of a release that sends no ``TableSummary``.
-    static let fillerRumors = 4
-    /// Filler rows after no change for ``SwimTiming/settlingTime``.
-    static let idleFillerRumors = 1
     /// A repair sends whole buckets until it has this many rows, which take four messages.
     static let repairRows = 48
     /// The same limit for a member that asked for rows.

@@ -66,7 +66,7 @@ package struct AdminSession {
     // Swift 6.3 crashes in release builds if this is inlined into an async function.
     @inline(never)
     init(
-        _ client: APIClient, trust: TrustModel, log: ShowAdminLog.Answer?, key: AdminKey,
+        _ client: APIClient, trust: TrustModel, log: ShowAdminLog.Answer, key: AdminKey,
         prompt: Prompt
     ) throws {
         (self.client, self.key, self.prompt) = (client, key, prompt)
@@ -168,7 +168,7 @@ package struct AdminSession {
         var current = request.plan(from: latest, to: after, at: now)
         current.quorum = plan.quorum
         if let count = plan.scaling?.after {
-            current.scaling = try await client.planScaling(to: count).plan
+            current.scaling = try await client.ask(PlanScaling(servers: count)).plan
         }
         guard current != plan else { return }
         throw CommandFailure.refused(
@@ -213,30 +213,7 @@ package struct AdminSession {
 }
 
 extension APIClient {
-    /// Returns `nil` if the node runs a release without the admin log.
-    package func trustIfSupported() async throws(APIClientError) -> TrustModel? {
-        do throws(APIClientError) {
-            return try await ask(ShowTrust())
-        } catch {
-            if case .answered(let problem) = error, problem.kind == .notFound { return nil }
-            throw error
-        }
-    }
-
-    /// Returns at least the members' IDs and names, from a node of any release.
-    package func members() async throws -> TrustModel {
-        if let trust = try await trustIfSupported() { return trust }
-        return TrustModel(try await ask(ShowStatus()))
-    }
-
-    package func trust() async throws -> TrustModel {
-        guard let trust = try await trustIfSupported() else {
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which has no admin log",
-                fix: ServiceCommands.current.restartAdvice)
-        }
-        return trust
-    }
+    package func trust() async throws(APIClientError) -> TrustModel { try await ask(ShowTrust()) }
 }
 
 extension CommandFailure {

@@ -58,14 +58,6 @@ extension TrustModel {
         return (residents.first { $0.role == .server } ?? residents.first)?.id ?? node
     }
 
-    /// The members that the status of a release without the admin log shows.
-    init(_ status: StatusModel) {
-        self.init(meshID: "", node: status.node.id, root: "", owner: "")
-        members =
-            [TrustMemberModel(id: node, hostname: status.node.hostname)]
-            + status.peers.map { TrustMemberModel(id: $0.id, hostname: $0.hostname) }
-    }
-
     /// Finds the machines with these hostnames, DNS names, addresses, node IDs or prefixes of node IDs, without duplicates.
     ///
     /// - Parameter orStrangers: whether a full ID may belong to a node that is not a member.

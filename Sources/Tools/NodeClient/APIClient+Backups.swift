@@ -7,18 +7,6 @@ import Operations
 import ProcessSupport
 
 extension APIClient {
-    package func listBackups() async throws -> [StoredBackupModel] {
-        do throws(APIClientError) {
-            return try await ask(ListBackups())
-        } catch {
-            guard case .answered(let problem) = error, [.invalid, .notFound].contains(problem.kind)
-            else { throw error }
-            throw CommandFailure.operating(
-                "the node is an earlier release, which cannot list its backups",
-                fix: "upgrade it, or list `backups` in its state directory")
-        }
-    }
-
     /// Copies a backup from the node into a new file, and leaves no file after an error.
     ///
     /// - Parameter id: selects a stored backup.
@@ -27,11 +15,6 @@ extension APIClient {
         defer { close(descriptor) }
         do {
             var saved = try await ask(SaveBackup(id: id))
-            guard id == nil || saved.id == id else {
-                throw CommandFailure.operating(
-                    "the node is an earlier release, which cannot select a backup",
-                    fix: "upgrade it, or copy the file from `backups` in its state directory")
-            }
             var hash = IncrementalSHA256()
             let download = BackupDownload(of: saved.id, isRemote: machine != nil) { request in
                 do { return try await body(of: request) } catch APIClientError.answered(let error) {

@@ -17,15 +17,7 @@ package struct Fleet: Sendable {
 
     package init(_ target: String, through client: APIClient) async throws {
         self.client = client
-        do throws(APIClientError) {
-            model = try await client.ask(SelectMachines(target: target))
-        } catch {
-            guard case .answered(let problem) = error, problem.message.hasPrefix("unknown API path")
-            else { throw error }
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which has no --on",
-                fix: ServiceCommands.current.restartAdvice)
-        }
+        model = try await client.ask(SelectMachines(target: target))
     }
 
     /// The client for the target, if that is the name of one machine.

@@ -31,29 +31,7 @@ package struct Rollout: Sendable {
     private static func plan(_ change: OptionChange?, through client: APIClient) async throws
         -> ConfigPlanModel
     {
-        do throws(APIClientError) {
-            return try await client.ask(PlanConfig(change: change))
-        } catch {
-            // Swift 6.2 crashes on this comparison in the pattern of a catch clause.
-            guard case .answered(let problem) = error, problem == RemoteRoutes.localOnly else {
-                throw error
-            }
-            guard change?.add == nil, change?.remove == nil else {
-                throw APIClientError.answered(
-                    APIError(
-                        .unavailable,
-                        "this node or that one runs a release without --add and --remove",
-                        fix: "upgrade it, or set the whole list"))
-            }
-            return ConfigPlanModel(
-                changes: [],
-                problems: [
-                    .init(
-                        "no plan is available, because this node or that one runs an earlier release",
-                        fix: "upgrade it")
-                ]
-            )
-        }
+        try await client.ask(PlanConfig(change: change))
     }
 
     package func requireNoMistake() throws(CommandFailure) {

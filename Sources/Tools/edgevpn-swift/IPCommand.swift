@@ -33,7 +33,7 @@ struct IPCommand: AsyncParsableCommand {
     private func lookUp(with client: APIClient) async throws -> [String: String] {
         let status = try await client.ask(ShowStatus())
         var found: [String: String?] = ["ipv4": status.node.ipv4, "ipv6": status.node.ipv6]
-        if let machine, let id = try await client.members().members([machine], "ip").first?.id,
+        if let machine, let id = try await client.trust().members([machine], "ip").first?.id,
             id != status.node.id
         {
             let peer = status.peers.first { $0.id == id }

@@ -15,9 +15,7 @@ extension NodeOption {
         return ArgumentHelp(cached ?? description(listing: choices), valueName: valueName)
     }
 
-    fileprivate var flagNames: NameSpecification {
-        NameSpecification(names.map { NameSpecification.Element.customLong($0) })
-    }
+    fileprivate var flagName: NameSpecification { .customLong(rawValue) }
 
     fileprivate func setting(_ text: String) -> Setting {
         Setting(option: self, values: [text], source: .flag, path: flag)
@@ -27,7 +25,7 @@ extension NodeOption {
 extension Option where Value == Setting? {
     init(_ option: NodeOption, choices: String? = nil) {
         self.init(
-            name: option.flagNames, help: option.argumentHelp(choices: choices),
+            name: option.flagName, help: option.argumentHelp(choices: choices),
             transform: option.setting)
     }
 }
@@ -37,7 +35,7 @@ extension Option where Value == [Setting] {
         wrappedValue: [Setting], _ option: NodeOption, parsing: ArrayParsingStrategy = .singleValue
     ) {
         self.init(
-            wrappedValue: wrappedValue, name: option.flagNames, parsing: parsing,
+            wrappedValue: wrappedValue, name: option.flagName, parsing: parsing,
             help: option.argumentHelp(), transform: option.setting)
     }
 }
@@ -45,6 +43,6 @@ extension Option where Value == [Setting] {
 extension Flag where Value == Bool? {
     init(_ option: NodeOption) {
         self.init(
-            name: option.flagNames, inversion: .prefixedNo, help: option.argumentHelp())
+            name: option.flagName, inversion: .prefixedNo, help: option.argumentHelp())
     }
 }

@@ -28,9 +28,8 @@ struct TokenNewCommand: ParsableCommand {
     var nodes: String?
 
     @Flag(
-        name: [.customLong("no-bootstrap"), .customLong("no-found")],
         help: "Do not make this machine the founder. Without --nodes, the mesh has no cluster.")
-    var noFound = false
+    var noBootstrap = false
 
     @Option(
         help: ArgumentHelp(
@@ -105,7 +104,7 @@ struct TokenNewCommand: ParsableCommand {
         var new = NewToken()
         new.name = name
         new.nodes = nodes
-        new.noFound = noFound
+        new.noBootstrap = noBootstrap
         new.stateDir = stateDir
         new.servers = servers
         new.diskLosses = diskLosses

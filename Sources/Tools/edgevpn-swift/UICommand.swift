@@ -85,11 +85,6 @@ struct UICommand: AsyncParsableCommand {
             return try await client.ask(CreateLogin(listen: listen, readOnly: readOnly))
         } catch {
             guard case .answered(let problem) = error else { throw error }
-            if problem.kind == .notFound {
-                throw CommandFailure.operating(
-                    "the running node is an earlier release that has no web page",
-                    fix: ServiceCommands.current.restartAdvice)
-            }
             guard problem.kind == .refused, listen == nil else { throw error }
         }
         return try await client.ask(CreateReadOnlyLogin())

@@ -68,19 +68,6 @@ struct HostFindingTests {
         #expect(isHealthy() && codes == [])
     }
 
-    @Test("A pause ends once a release that ignores it has started the datastore")
-    func stalePause() throws {
-        try bootstrap()
-        #expect(isHealthy())
-        try machine.daemon.pause(.requested)
-        #expect(codes == ["datastore-paused"])
-        // Every release does this when it starts the datastore.
-        unlink(machine.scratch.path + "/cluster/permit")
-        _ = machine.box.takeAll()
-        _ = machine.ask(.restartExisting())
-        #expect(isHealthy() && codes == [])
-    }
-
     @Test(
         "A missing cgroup controller is reported for both versions",
         arguments: [

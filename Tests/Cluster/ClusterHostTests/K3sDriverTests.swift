@@ -71,12 +71,11 @@ import Testing
         }
 
         func admitAgent(
-            to cluster: ClusterIdentity, knowsRoutes: Bool = true, replacing: Set<String> = []
+            to cluster: ClusterIdentity, replacing: Set<String> = []
         ) -> HostReport? {
-            var joiner = HostIdentity(
+            let joiner = HostIdentity(
                 name: "n2-222222", node: testNode(2), ipv4: testAddress(2),
                 ipv6: .v6(0xFD00 << 48, 2), dnsName: "n2.mesh.internal")
-            joiner.routesPods = knowsRoutes
             var admission = Admission(
                 nonce: Array(1...16), joiner: joiner, joinerKey: testKey(2).publicKey,
                 request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3, replaces: 0,
@@ -156,30 +155,6 @@ import Testing
         run(["/bin/sh", "-c", "head -c 30000 /dev/zero | tr '\\0' '\\377' >\(file)"])
         let report = machine.admitAgent(to: cluster)
         #expect(report == .postponed(joiner: testNode(2), nonce: Array(1...16), .unhealthy))
-    }
-
-    /// Such a machine would silently drop its pods' packets.
-    @Test(
-        "A machine without pod routes is rejected if the flannel backend needs them",
-        arguments: [
-            ("flannel-backend: host-gw\n", true), ("", true), ("flannel-backend: vxlan\n", false),
-        ])
-    func rejectsMachineWithoutPodRoutes(main: String, isNeeded: Bool) {
-        let machine = Machine()
-        run(["/bin/mkdir", "-p", machine.scratch.path + "/etc"])
-        write(machine.scratch.path + "/etc/config.yaml", main)
-        guard case .founded(let cluster, _) = machine.found() else {
-            Issue.record("it did not found")
-            return
-        }
-        machine.daemon.execute(.release(cluster))
-        for knowsRoutes in [true, false] {
-            let report = machine.admitAgent(to: cluster, knowsRoutes: knowsRoutes)
-            let refusal = HostReport.refused(
-                joiner: testNode(2), nonce: Array(1...16), .withoutPodRoutes)
-            let isRefused = report == refusal
-            #expect(isRefused == (isNeeded && !knowsRoutes), "\(String(describing: report))")
-        }
     }
 
     /// K3s writes a tombstone when its member is removed, and keeps running.

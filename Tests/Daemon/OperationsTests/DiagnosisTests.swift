@@ -14,7 +14,7 @@ struct DiagnosisTests {
     /// - Parameter node: additional JSON members of `node`, each with a leading comma.
     /// - Parameter rest: the same for the status itself.
     private func diagnosis(
-        node: String = "", _ rest: String = "", details: Diagnosis.NodeDetails? = .init()
+        node: String = "", _ rest: String = "", details: Diagnosis.NodeDetails = .init()
     ) throws -> Diagnosis {
         let json = """
             {"node": {"id": "1", "hostname": "a", "version": "0.1"\(node)},
@@ -79,8 +79,8 @@ struct DiagnosisTests {
             [PeerModel].self, from: Array(#"[{"id": "b", "state": "alive"}]"#.utf8))
         let levels: [Diagnostic.Level?] = [
             level { _ in }, level { $0.probes.multicastBlock?.isTotal = false },
-            level { $0.details?.contact?.hasConfiguredPeers = true },
-            level { $0.details?.usesLocalDiscovery = false }, level { $0.status.peers = peers },
+            level { $0.details.contact?.hasConfiguredPeers = true },
+            level { $0.details.usesLocalDiscovery = false }, level { $0.status.peers = peers },
         ]
         #expect(levels == [.problem, .note, .note, nil, nil])
         #expect(try finding(.multicastBlocked, in: alone).fix?.contains("--open-firewall") == true)
@@ -89,9 +89,9 @@ struct DiagnosisTests {
     @Test("A paused datastore is not also reported as starting")
     func pausedDatastore() throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.warnings = [Diagnostic(.clusterPending, .starting, "starting")]
+        diagnosis.details.warnings = [Diagnostic(.clusterPending, .starting, "starting")]
         #expect(diagnosis.report.findings.contains { $0.has(.clusterPending) })
-        diagnosis.details?.warnings.append(Diagnostic(.datastorePaused))
+        diagnosis.details.warnings.append(Diagnostic(.datastorePaused))
         #expect(!diagnosis.report.findings.contains { $0.has(.clusterPending) })
     }
 
@@ -101,7 +101,7 @@ struct DiagnosisTests {
         diagnosis.probes.occupiedEtcdPort = 2379
         diagnosis.probes.etcdStopCommand = "systemctl disable --now etcd"
         #expect(!diagnosis.report.findings.contains { $0.has(.datastorePortInUse) })
-        diagnosis.details?.needsEtcdPorts = true
+        diagnosis.details.needsEtcdPorts = true
         #expect(
             try finding(.datastorePortInUse, in: diagnosis).remedy.steps.first?.actions == [
                 .shell("systemctl disable --now etcd"), .run(.reload, on: .thisMachine),
@@ -112,10 +112,10 @@ struct DiagnosisTests {
     func newestSnapshot() throws {
         var diagnosis = try diagnosis()
         let remedy = Remedy(.run(.clusterRestoreSnapshot(nil), on: .thisMachine))
-        diagnosis.details?.warnings = [Diagnostic(.clusterPending, .problem, "t", remedy: remedy)]
-        diagnosis.details?.newestSnapshot = "/own.db"
+        diagnosis.details.warnings = [Diagnostic(.clusterPending, .problem, "t", remedy: remedy)]
+        diagnosis.details.newestSnapshot = "/own.db"
         #expect(try finding(.clusterPending, in: diagnosis).remedy.text.contains("restore /own.db"))
-        diagnosis.details?.newerSnapshotOn = Remedy.Machine(nil, name: "beta")
+        diagnosis.details.newerSnapshotOn = Remedy.Machine(nil, name: "beta")
         let text = try finding(.clusterPending, in: diagnosis).remedy.text
         #expect(text.contains("restore SNAPSHOT` on beta") && !text.contains("/own.db"))
     }
@@ -125,8 +125,8 @@ struct DiagnosisTests {
         var diagnosis = try diagnosis()
         let remedy = Remedy(.configure(.automaticRole, on: .thisMachine))
             .or(.run(.clusterRebuild(backup: nil), on: .thisMachine))
-        diagnosis.details?.warnings = [Diagnostic(.clusterPending, .problem, "t", remedy: remedy)]
-        diagnosis.details?.newestBackup = "/state/backups/a b"
+        diagnosis.details.warnings = [Diagnostic(.clusterPending, .problem, "t", remedy: remedy)]
+        diagnosis.details.newestBackup = "/state/backups/a b"
         diagnosis.probes.service = .systemd
         #expect(
             try finding(.clusterPending, in: diagnosis).remedy.steps.map(\.action) == [
@@ -171,10 +171,10 @@ struct DiagnosisTests {
         }
         #expect(levels() == [:])
         diagnosis.status.cluster.phase = .ready
-        trust.members[0].outdated = true
-        #expect(levels() == ["token-open": .note, "members-outdated": .note])
+        (trust.members[0].outdated, trust.members[0].online) = (true, true)
+        #expect(levels() == ["token-open": .note, "members-outdated": .problem])
         (trust.tokenOpen, trust.needsRotation, trust.status) = (false, true, .pending)
-        diagnosis.details?.warnings = [
+        diagnosis.details.warnings = [
             Diagnostic(.nodeRevoked, .problem, "excluded"), AdminAlarm.logFull.diagnostic,
         ]
         #expect(
@@ -183,17 +183,6 @@ struct DiagnosisTests {
                 "admin-log-full": .problem,
             ])
         #expect(!diagnosis.report.findings.contains { $0.code == "node-revoked" })
-    }
-
-    @Test("A node of an earlier release has its warnings reported, and should be restarted")
-    func earlierRelease() throws {
-        var diagnosis = try diagnosis(node: #", "warnings": ["w"]"#, details: nil)
-        diagnosis.probes.service = .openRC
-        #expect(
-            try finding(.nodeOutdated, in: diagnosis).fix
-                == "run `rc-service edgevpn-swift restart`")
-        #expect(try finding(.nodeWarning, in: diagnosis).text == "w")
-        #expect(try finding(.nodeOutdated, in: diagnosis).level == .note)
     }
 
     @Test(
@@ -205,11 +194,11 @@ struct DiagnosisTests {
         ])
     func restart(service: ServiceCommands, command: String) throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.warnings = [
+        diagnosis.details.warnings = [
             Diagnostic(.differentMesh, "w", remedy: Remedy(.changeMesh(neighbor: "b")))
         ]
         diagnosis.probes.service = service
-        diagnosis.details?.stateDirectory = "/my state"
+        diagnosis.details.stateDirectory = "/my state"
         let leave = "`edgevpn-swift leave-mesh --state-dir '/my state'`, then run "
         #expect(try finding(.differentMesh, in: diagnosis).fix?.contains(leave + command) == true)
     }
@@ -228,13 +217,15 @@ struct DiagnosisTests {
 
     @Test("A problem on the host comes first and hides its section's good findings")
     func hostProblem() throws {
-        let host = """
-            , "host": [{"code": "exit-no-default-route", "subject": "exit", "isProblem": true,
-                        "text": "t", "fix": "f"}]
-            """
         let node = #", "exit": ["IPv4"]"#
         #expect(try finding(.exitAdvertised, in: diagnosis(node: node)).level == .good)
-        let findings = try diagnosis(node: node, host, details: nil).report.findings
+        var failing = try diagnosis(node: node)
+        failing.details.warnings = [
+            Diagnostic(
+                code: "exit-no-default-route", section: "exit", level: .problem, text: "t",
+                remedy: Remedy(.manual("f")))
+        ]
+        let findings = failing.report.findings
         #expect(findings.filter { $0.section == "exit" }.map(\.code) == ["exit-no-default-route"])
         #expect(!findings.drop { $0.level == .problem }.contains { $0.level == .problem })
     }
@@ -287,7 +278,7 @@ struct DiagnosisTests {
             , "exit": {"node": "b", "state": "unreached", "families": [], "fallback": "block",
                        "reason": "b does not respond"}
             """)
-        diagnosis.details?.warnings = [Diagnostic(.exitUnavailable, .problem, "b does not respond")]
+        diagnosis.details.warnings = [Diagnostic(.exitUnavailable, .problem, "b does not respond")]
         #expect(try finding(.exitUnavailable, in: diagnosis).level == .problem)
         diagnosis.probes.hasCaptivePortal = true
         let codes = diagnosis.report.findings.filter { $0.section == "exit" }.map(\.code)
@@ -297,19 +288,7 @@ struct DiagnosisTests {
     @Test("A failed reload is a problem")
     func reload() throws {
         var diagnosis = try diagnosis()
-        diagnosis.details?.warnings = [Diagnostic(.reloadFailed, .problem, "t")]
+        diagnosis.details.warnings = [Diagnostic(.reloadFailed, .problem, "t")]
         #expect(try finding(.reloadFailed, in: diagnosis).level == .problem)
-    }
-
-    @Test("A cluster finding of an earlier release keeps its code")
-    func clusterCode() throws {
-        var diagnosis = try diagnosis(details: nil)
-        let json = """
-            {"phase": "ready",
-             "findings": [{"code": "quorum-lost", "level": "outage", "text": "t", "fix": "f"}]}
-            """
-        diagnosis.status.cluster = try decodeJSON(ClusterModel.self, from: Array(json.utf8))
-        let findings = diagnosis.report.findings.filter { $0.section == "cluster" }
-        #expect(findings.map(\.code) == ["quorum-lost"] && findings.map(\.level) == [.problem])
     }
 }

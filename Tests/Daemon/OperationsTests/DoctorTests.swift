@@ -22,15 +22,11 @@ struct DoctorTests {
         }
     }
 
-    @Test("A node that lacks the route gets the same findings, and a note to restart it")
-    func earlierRelease() async throws {
+    @Test("The node's findings arrive through the API")
+    func findings() async throws {
         try await withNode(names: .off) { node in
             let current = try await codes(from: APIRoutes(on: node.running))
             #expect(current.contains("no-peers") && current.contains("dns-off"), "\(current)")
-            #expect(!current.contains("node-outdated"))
-            let earlier = try await codes(
-                from: APIRoutes(TestNode.operations.map { Endpoint($0, on: node.running) }))
-            #expect(earlier.sorted() == (current + ["node-outdated"]).sorted())
         }
     }
 

@@ -91,7 +91,6 @@ struct GeneratedReferenceTests {
             if variables.count > 1 {
                 facts.append("Environment: \(variables.joined(separator: ", "))")
             }
-            if let name = option.formerName { facts.append("Alias: `\(name)`") }
             if !option.isSettable { facts.append("Cannot be changed with `set`") }
             if option.isShared { facts.append("Copied to a new machine by pairing") }
             let list = facts.map { "- \($0)\n" }.joined()

@@ -213,11 +213,10 @@ struct LostLeaseTests {
         try decodeJSON(LeaseModel.self, from: Array(json.utf8))
     }
 
-    @Test("A lost lease is detected by its cause, or by its reason if there is no cause")
-    func detectsLostLeaseByCauseOrReason() throws {
+    @Test("A lost lease is detected by its cause")
+    func detectsLostLeaseByCause() throws {
         let present = #"{"state":"unavailable","reason":"gone","cause":"lost"}"#
-        let first = #"{"state":"unavailable","reason":"the lease is lost"}"#
-        for lost in [present, first] { #expect(try lease(lost).isLost) }
+        #expect(try lease(present).isLost)
         for other in [
             #"{"state":"unavailable","reason":"the lease is lost","cause":"no-cluster"}"#,
             #"{"state":"waiting","reason":"later","cause":"of a later release"}"#,

@@ -59,23 +59,6 @@ struct QuarantineTests {
         }
     }
 
-    @Test("A crash of release 0.3.0 does not get the location of an earlier crash")
-    func locationBelongsToItsCrash() throws {
-        try withDirectory { path in
-            let file = try LinuxFileSystem().open(path, .readWriteCreating).rawValue
-            defer { close(file) }
-            let record = Array("EVtr".utf8) + [UInt8](repeating: 0, count: 2 + 64 * 32)
-            let located = record + Array("SIGILL at +0x1".utf8)
-            #expect(pwrite(file, located, located.count, 0) == located.count)
-            #expect(try CrashRecord.exchange(in: dup(file))?.location == "SIGILL at +0x1")
-
-            #expect(pwrite(file, record, record.count, 0) == record.count)
-            #expect(
-                try CrashRecord.exchange(in: dup(file)) == CrashRecord(isStart: false, entries: []))
-            #expect(CrashRecord.lastLocation(in: file) == "SIGILL at +0x1")
-        }
-    }
-
     /// Uses the format that the signal handler writes.
     @Test("The previous run's crash record is read only once")
     func record() throws {

@@ -7,7 +7,7 @@ import Testing
 @Suite("Cloned machines", .serialized, .needsLab) struct ClonedMachineTests {
     @Test("Three machines from an image taken after `token new` become one cluster")
     func imageOfTheFounder() async throws {
-        try await withClusterLab(count: 3, policy: ["--no-found"]) { cluster in
+        try await withClusterLab(count: 3, policy: ["--no-bootstrap"]) { cluster in
             let nodes = cluster.nodes
             try await cluster.makeToken(on: nodes[0])
             for copy in nodes.dropFirst() { try await copy.copyState(of: nodes[0]) }
@@ -25,7 +25,7 @@ import Testing
         "A clone of a running server joins with a new identity and does not affect the original",
         arguments: [ClusterLab.Kind.etcd, .k3s])
     func cloneOfAServer(kind: ClusterLab.Kind) async throws {
-        try await withClusterLab(count: 2, policy: ["--no-found"], kind: kind) { cluster in
+        try await withClusterLab(count: 2, policy: ["--no-bootstrap"], kind: kind) { cluster in
             let (original, copy) = (cluster.nodes[0], cluster.nodes[1])
             try await cluster.makeToken(on: original)
             try original.start()

@@ -103,6 +103,21 @@ import Testing
         }
     }
 
+    @Test("withdraw never removes a server from the datastore")
+    func withdrawKeepsServer() async throws {
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
+            let (nodes, second) = (cluster.nodes, "\(cluster.lab.directory)/second.key")
+            try await cluster.start(nodes)
+            try await cluster.settle(nodes, servers: 3, agents: 0, within: .seconds(120))
+            try await nodes[0].succeed([
+                "admin", "add", second, "--yes", "--admin-key", cluster.adminKey,
+            ])
+            let result = try await nodes[0].ask(["withdraw", "n3", "--yes", "--admin-key", second])
+            #expect(result.status == 3, "\(result.output)")
+            #expect(result.output.contains("without a removal from the datastore"))
+        }
+    }
+
     @Test("A mesh of release 519bd9b without an admin key gets an owner and revokes a server")
     func meshWithoutKey() async throws {
         try await withClusterLab(count: 3, policy: []) { cluster in

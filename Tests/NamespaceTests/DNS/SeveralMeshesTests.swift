@@ -12,7 +12,8 @@ extension MeshTests {
             try await withMesh { mesh in
                 let north = try await mesh.machine("alpha")
                 let token = try await MeshLab.newToken(
-                    mesh.lab, policy: ["--no-found", "--name", "south", "--cidr", "10.2.0.0/16"])
+                    mesh.lab,
+                    policy: ["--no-bootstrap", "--name", "south", "--cidr", "10.2.0.0/16"])
                 let south = MeshMachine(
                     host: LabHost(lab: mesh.lab, name: "beta", namespace: north.host.namespace),
                     tokenPath: try mesh.lab.file("token-beta", "\(token)\n"))

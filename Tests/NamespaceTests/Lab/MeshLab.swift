@@ -17,7 +17,7 @@ final class MeshLab: Sendable {
     }
 
     /// The token of a new mesh called `lab`.
-    static func newToken(_ lab: Lab, policy: [String] = ["--no-found"]) async throws -> String {
+    static func newToken(_ lab: Lab, policy: [String] = ["--no-bootstrap"]) async throws -> String {
         let command =
             [
                 try Lab.binary(), "token", "new", "--name", "lab", "--dht", "off", "--cidr",
@@ -57,7 +57,7 @@ final class MeshLab: Sendable {
 
 /// Runs `body` with a fresh mesh and removes everything afterwards.
 func withMesh(
-    _ load: LabLoad = .usual, policy: [String] = ["--no-found"],
+    _ load: LabLoad = .usual, policy: [String] = ["--no-bootstrap"],
     _ body: (MeshLab) async throws -> Void
 ) async throws {
     try await withLab(load) { lab in

@@ -8,7 +8,7 @@ extension MeshTests {
         func remoteManagement() async throws {
             try await withMesh { mesh in
                 let key = ["--admin-key", "\(mesh.lab.directory)/admin.key"]
-                let token = try await MeshLab.newToken(mesh.lab, policy: ["--no-found"] + key)
+                let token = try await MeshLab.newToken(mesh.lab, policy: ["--no-bootstrap"] + key)
                 var machines: [MeshMachine] = []
                 for name in ["laptop", "kiosk", "vault"] {
                     machines.append(try await mesh.machine(name, token: token))

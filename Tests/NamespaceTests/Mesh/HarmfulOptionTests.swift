@@ -40,7 +40,7 @@ extension MeshTests {
             let flags = try #require(Self.harmful[option]).split(separator: " ").map(String.init)
             try await withMesh { mesh in
                 let key = ["--admin-key", "\(mesh.lab.directory)/admin.key"]
-                let token = try await MeshLab.newToken(mesh.lab, policy: ["--no-found"] + key)
+                let token = try await MeshLab.newToken(mesh.lab, policy: ["--no-bootstrap"] + key)
                 let lab = try await InternetLab(mesh)
                 try await lab.world.shell(
                     """

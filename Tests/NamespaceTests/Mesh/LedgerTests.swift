@@ -67,7 +67,7 @@ extension MeshTests {
                 let made = try await LabProcess.start(
                     [try Lab.binary()]
                         + [
-                            "token", "new", "--no-found", "--name", "lab", "--dht", "off",
+                            "token", "new", "--no-bootstrap", "--name", "lab", "--dht", "off",
                             "--admin-key", key,
                         ],
                     in: lab.directory

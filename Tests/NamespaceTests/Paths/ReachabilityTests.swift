@@ -26,7 +26,7 @@ extension MeshTests {
             let documented = try String(contentsOf: path, encoding: .utf8)
             let adminKey = NSTemporaryDirectory() + "reachability-\(UUID().uuidString).key"
             defer { unlink(adminKey) }
-            try await withMesh(policy: ["--no-found", "--admin-key", adminKey]) { mesh in
+            try await withMesh(policy: ["--no-bootstrap", "--admin-key", adminKey]) { mesh in
                 let lab = try await InternetLab(mesh)
                 let rita = try await lab.machine("rita", 1)
                 let (anna, bert) = (

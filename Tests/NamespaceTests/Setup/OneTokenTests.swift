@@ -35,7 +35,7 @@ import Testing
     /// A token created on a member designates it as the founder, and no other node votes.
     @Test("The machine that created the token becomes the founder", arguments: sizes)
     func tokenCreatorBecomesFounder(_ count: Int) async throws {
-        try await withClusterLab(count: count, policy: ["--no-found"]) { cluster in
+        try await withClusterLab(count: count, policy: ["--no-bootstrap"]) { cluster in
             let founder = cluster.nodes[count / 2]
             let others = cluster.nodes.filter { $0 !== founder }
             try await cluster.makeToken(on: founder)

@@ -45,13 +45,10 @@ struct OptionSpellingTests {
         #expect(problems(flags: [.role: ["Boss"]]).first?.contains("\"Boss\"") == true)
     }
 
-    @Test("founding-log is an alias of bootstrap-log")
+    @Test("A stored file may have founding-log for bootstrap-log")
     func bootstrapLogAlias() throws {
         for key in ["bootstrap-log", "founding-log"] {
             #expect(try resolve(file: "\(key): /log").foundingLog == "/log")
-        }
-        for name in ["EDGEVPN_BOOTSTRAP_LOG", "EDGEVPN_FOUNDING_LOG"] {
-            #expect(try resolve(environment: [name: "/log"]).foundingLog == "/log")
         }
         let both = problems(file: "bootstrap-log: /a\nfounding-log: /b")
         #expect(both.count == 1 && both[0].contains("are the same option"))

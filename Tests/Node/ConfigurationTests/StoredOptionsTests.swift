@@ -53,7 +53,7 @@ struct StoredOptionsTests {
         arguments: [
             "token", "token-file", "state-dir", "cloud-config", "api", "api-socket-group",
             "api-socket-mode", "cluster", "k3s-binary", "k3s-data-dir", "k3s-config-dir",
-            "bootstrap-log", "founding-log", "proxy-login", "interface",
+            "bootstrap-log", "proxy-login", "interface",
         ])
     func sensitiveOptionsCannotBeStored(_ name: String) throws {
         #expect(throws: ConfigErrors.self) {

@@ -49,8 +49,6 @@ struct EvolutionTests {
         let now = world.clock(of: 0)
         #expect(node.members.count == 2)
         #expect(node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .current })
-        #expect(node.members.allSupport(.current, at: now.boot))
-        #expect(!node.members.allSupport(ProtocolRelease(rawValue: .max), at: now.boot))
 
         let key = try #require(node.forwarding.first?.key)
         var actions: [NodeAction] = []

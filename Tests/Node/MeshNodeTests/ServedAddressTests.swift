@@ -44,10 +44,4 @@ struct ServedAddressTests {
         #expect(shared.ports == AnycastRoute.Ports(tcp: [53]))
         #expect(address(service(tcp: [53], on: machines)).ports == AnycastRoute.Ports())
     }
-
-    @Test("A list of ports that release 0.3.0 may have truncated closes no port")
-    func truncatedPorts() {
-        #expect(address(service(tcp: Array(1...15))).ports.isComplete)
-        #expect(!address(service(tcp: Array(1...16))).ports.isComplete)
-    }
 }

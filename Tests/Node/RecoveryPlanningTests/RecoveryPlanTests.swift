@@ -24,7 +24,6 @@ struct RecoveryPlanTests {
     private var duties: DutyReport
     private var log = AdminLogInstance(AdminLogConfiguration(meshID: meshID, root: root.publicKey))
     private var revoked: Set<NodeID> = []
-    private var keeperRelease: ProtocolRelease = .current
     private var offline: [NodeID] = []
 
     init() {
@@ -34,14 +33,13 @@ struct RecoveryPlanTests {
 
     private var state: RecoveryState {
         var survivor = RecoveryState.Member(
-            id: keeper, hostname: "keeper", isOnline: !offline.contains(keeper),
-            release: keeperRelease)
+            id: keeper, hostname: "keeper", isOnline: !offline.contains(keeper))
         survivor.role = .agent
         survivor.credential = .token
         var members = [
-            survivor, .init(id: new, hostname: "new", isOnline: true, release: .current),
+            survivor, .init(id: new, hostname: "new", isOnline: true),
         ]
-        members += offline.map { .init(id: $0, hostname: nil, isOnline: false, release: .current) }
+        members += offline.map { .init(id: $0, hostname: nil, isOnline: false) }
         return RecoveryState(
             node: new, duties: duties, members: members, log: log, revoked: revoked)
     }
@@ -115,9 +113,6 @@ struct RecoveryPlanTests {
         #expect(unaware.risks.isEmpty && replaced(by: unaware).isEmpty)
 
         duties.cluster = running(production, on: keeper)
-        keeperRelease = .protectsRunningCluster
-        #expect(replaced(by: try plan(backup())) == [production.id])
-        keeperRelease = .current
         let aware = try plan(backup())
         #expect(replaced(by: aware) == [production.historyID()])
         #expect(aware.risks.map(\.requires) == [.confirmation])
@@ -243,12 +238,10 @@ struct RecoveryPlanTests {
         #expect(try plan(intent).owner == owner.publicKey)
     }
 
-    @Test("Under a policy, the plan says that the founder becomes a server, and who may disagree")
+    @Test("Under a policy, the plan says that the founder becomes a server")
     mutating func accessPolicy() throws {
-        keeperRelease = .followsAppointments
         let plan = try plan(backup(try signer().setPolicy([1]).entries))
         #expect(plan.steps.contains { $0.hasPrefix("access policy") })
-        #expect(plan.risks.contains { $0.text.contains("keeper") })
     }
 
     @Test("A backup of another datastore, and a reset of a ready cluster, are refused")

@@ -62,8 +62,6 @@ import Testing
     @Test("Without policy routing, an exit node adds no route, and the kill switch holds")
     func exitNode() throws {
         var (host, intent) = (try host(lacking: [.ipv4PolicyRouting]), try node())
-        let leftover = KernelRoute(try prefix("192.168.1.0/24"), kind: .throw)
-        host.routes.append(leftover)
         intent.exit = ExitIntent(path: .nowhere, blocks: true, port: 7_000)
         let failure = try #require(try host.converge(to: intent).status.exitFailure)
         #expect(failure.text.hasSuffix("the kernel lacks CONFIG_IP_MULTIPLE_TABLES"))

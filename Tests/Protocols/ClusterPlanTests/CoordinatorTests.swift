@@ -46,26 +46,6 @@ struct CoordinatorTests {
         #expect(mesh.violations == [])
     }
 
-    /// The choice applies to every machine in the mesh.
-    @Test(
-        "The founder enables pod routes only if every node supports them",
-        arguments: [([], true), ([0], false), ([2], false)] as [(Set<Int>, Bool)])
-    func podRoutesRequireSupportOnAllNodes(without: Set<Int>, expected: Bool) {
-        var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 3))
-        mesh.withoutPodRoutes = without
-        for index in mesh.nodes.indices { mesh.reportMembership(index) }
-        mesh.foundByNode0()
-        #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 3, agents: 0) })
-        let chosen = mesh.history.compactMap { entry in
-            if case .found(let identity, _, _, _) = entry.command {
-                identity.routesPods
-            } else {
-                nil
-            }
-        }
-        #expect(chosen == [expected])
-    }
-
     @Test("An agent that restarts with an invalid grant obtains a new one")
     func agentReplacesInvalidGrant() {
         var mesh = SimulatedMesh(roles: [.auto, .agent])

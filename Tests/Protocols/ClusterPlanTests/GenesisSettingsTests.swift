@@ -28,12 +28,17 @@ struct GenesisSettingsTests {
         #expect(GenesisFacts(certified: facts.encoded) == facts)
         #expect(GenesisFacts().encoded == [] && GenesisFacts(certified: []) == GenesisFacts())
         // Unknown tags and truncated facts are ignored.
-        let later: [UInt8] = [0, 1, 9] + facts.encoded + [7, 2, 1, 1]
+        let later: [UInt8] = [0, 1, 9] + facts.encoded + [99, 2, 1, 1]
         #expect(GenesisFacts(certified: later) == facts)
         var closed = facts
-        closed.setPorts(closed: true)
+        closed.closesPorts = true
         #expect(GenesisFacts(certified: closed.encoded) == closed)
-        #expect(!GenesisFacts(certified: [4, 0]).closesNodePorts, "as 0.3.0 writes it")
+        #expect(!GenesisFacts(certified: [4, 0]).opensPorts, "as 0.3.0 writes it")
+        #expect(!GenesisFacts(certified: []).opensPorts, "as 0.2.0 writes it")
+        #expect(GenesisFacts(certified: [5, 0]).opensPorts, "an adoption by 0.6.0")
+        #expect(
+            GenesisFacts(certified: [7, 0]).opensPorts
+                && GenesisFacts(certified: [7, 0]).encoded == [7, 0])
         #expect(GenesisFacts(certified: Array(facts.encoded.dropLast())) == GenesisFacts())
         #expect(GenesisFacts(certified: [1, 2, 3, 4]) == GenesisFacts())
     }

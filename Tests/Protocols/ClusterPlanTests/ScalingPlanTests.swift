@@ -85,7 +85,7 @@ import Testing
         expect(.maintenance) { $0.isUpgrading = true }
     }
 
-    @Test("An agent whose release ignores the number is never selected")
+    @Test("An agent that has not confirmed the number is not selected")
     func outdatedAgent() {
         var state = cluster(servers: ["a1"], agents: ["a2", "b1"], scalingTo: 3)
         state.scalingFacts[id("b1")] = nil
@@ -93,8 +93,6 @@ import Testing
         state.scalingFacts[id("a2")] = nil
         #expect(state.agentPromotion == .nobody)
         #expect(state.scalingStep != .done)
-        state.siteFacts[id("a2")]?.preference = .agent
-        #expect(Set(state.potentialServers) == [id("a1"), id("b1")])
     }
 
     @Test("A machine without a server slot is advised to scale the cluster", arguments: [1, 3, 5])

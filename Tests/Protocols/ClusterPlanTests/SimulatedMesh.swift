@@ -37,8 +37,6 @@ struct SimulatedMesh {
     /// The percentages of lost and duplicated messages.
     var lossPercent: UInt64 = 0
     var duplicatePercent: UInt64 = 0
-    /// Nodes whose release does not support pod routes.
-    var withoutPodRoutes: Set<Int> = []
     /// Nodes that the others do not know, such as pending ones.
     var nonMembers: Set<Int> = []
     /// Malicious members whose messages the test injects.
@@ -294,8 +292,7 @@ struct SimulatedMesh {
             var peer = ClusterPeer(
                 id: node(other), staticKey: key(other), ipv4: address(other),
                 ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: hostnames[other] ?? "n\(other)",
-                isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard,
-                routesPods: !withoutPodRoutes.contains(other))
+                isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard)
             if let former = predecessors[other] { peer.predecessors = [node(former)] }
             return peer
         }

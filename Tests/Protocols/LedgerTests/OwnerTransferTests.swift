@@ -40,13 +40,11 @@ struct OwnerTransferTests {
         #expect(try list([1], from: peers[1], to: &ledger) == [1])
     }
 
-    @Test(
-        "A large ledger lists its owners, but pushes them to an earlier release",
-        arguments: [true, false])
-    func earlierRelease(pullsOwners: Bool) throws {
+    @Test("A large ledger lists its owners instead of pushing them")
+    func largeLedger() throws {
         var ledger = TestLedger(0, restored: (10..<30).map { TestLedger($0).certificate })
         ledger.state.peerConnected(
-            peers[0], pullsOwners: pullsOwners, at: ledger.now, random: &ledger.random,
+            peers[0], at: ledger.now, random: &ledger.random,
             into: &ledger.actions)
         ledger.actions = []
         let empty = DigestItem(upperBound: .max, content: .listing([]))
@@ -56,6 +54,6 @@ struct OwnerTransferTests {
             if case .haveOwners(let handles) = message { listed += handles.count }
             if case .answer(let entries) = message { pushed += entries.count }
         }
-        #expect([listed, pushed] == (pullsOwners ? [21, 0] : [0, 21]))
+        #expect([listed, pushed] == [21, 0])
     }
 }

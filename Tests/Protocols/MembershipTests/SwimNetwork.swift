@@ -76,7 +76,7 @@ struct SwimNetwork {
         nodes[node] = SwimInstance(local: ids[node], at: now)
         for other in others {
             nodes[node].admit(other)
-            nodes[node].setReadsSummaries(true, for: other)
+            nodes[node].noteIntroduction(of: other)
         }
         let targets = SessionGraph.ringNeighbors(of: ids[node], in: others).union(
             others.filter { SessionGraph.areLinkedByHash(ids[node], $0, members: ids.count) })

@@ -347,19 +347,16 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
-    @Test(
-        "Only a member that reads summaries gets one, and any other gets table rows",
-        arguments: [true, false])
-    func summaries(reads: Bool) throws {
+    @Test("An acknowledgment has a summary instead of table rows")
+    func summaries() throws {
         var swim = instance(count: 5)
-        swim.setReadsSummaries(reads, for: node(1))
         let ping = SwimMessage(kind: .ping(sequence: 9), incarnation: 0).encode()
         var unused: [SwimAction] = []
         // Drain the queued rumors.
         for _ in 0..<10 { swim.receive(ping, from: node(1), at: start, into: &unused) }
         let bytes = try onlyMessage { swim.receive(ping, from: node(1), at: start, into: &$0) }
         let ack = try SwimMessage(decoding: bytes, sender: node(0))
-        #expect((ack.summary != nil) == reads && ack.rumors.isEmpty == reads)
+        #expect(ack.summary != nil && ack.rumors.isEmpty)
     }
 
     @Test("A new node asks for the table once it stops admitting members, and gets all of it")
@@ -391,7 +388,7 @@ struct SwimRulesTests {
     private func newNode(members: UInt64) throws -> (swim: SwimInstance, request: [UInt8]) {
         var swim = SwimInstance(local: node(1), at: start)
         for number in 0...members where number != 1 { swim.admit(node(number)) }
-        swim.setReadsSummaries(true, for: node(0))
+        swim.noteIntroduction(of: node(0))
         swim.setProbePlan(ProbePlan(targets: [node(0)]), at: start)
         var actions: [SwimAction] = []
         swim.heard(from: node(0), at: start, into: &actions)
@@ -443,7 +440,7 @@ struct SwimRulesTests {
         var swim = instance(count: 1)
         var random = SeededGenerator(seed: 1)
         var now = start
-        swim.setReadsSummaries(true, for: node(1))
+        swim.noteIntroduction(of: node(1))
         swim.setProbePlan(ProbePlan(targets: [node(1)], metered: [node(1)]), at: now)
         func requests(within seconds: Int) throws -> Int {
             var actions: [SwimAction] = []

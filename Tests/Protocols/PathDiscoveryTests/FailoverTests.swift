@@ -120,9 +120,8 @@ struct FailoverTests {
     }
 }
 
-/// The test network's members lack the capability to read a report, like release 0.4.0.
-@Test("An earlier release leaves a filtered path because its probes are ignored, and returns")
-func earlierReleaseLeavesFilteredPath() throws {
+@Test("Both members leave a filtered path, and return after a proof")
+func leavesFilteredPath() throws {
     var network = TestNetwork(onOneLink: false)
     for near in [0, 1] {
         for far in [1 - near, 2] { network.keepAlive(far, by: near, for: .seconds(9_000)) }
@@ -136,8 +135,11 @@ func earlierReleaseLeavesFilteredPath() throws {
     #expect(paths(network) == [true, true])
 
     var actions: [PathAction] = []
-    let proof = try #require(network.lastTunnelProbe)
-    network.finders[0].tunnelResponded(network.node(1), to: proof, at: network.now, into: &actions)
-    network.run(.seconds(10))
+    for near in [0, 1] {
+        let proof = try #require(network.lastTunnelProbes[near])
+        network.finders[near].tunnelResponded(
+            network.node(1 - near), to: proof, at: network.now, into: &actions)
+    }
+    network.run(.seconds(30))
     #expect(paths(network) == [false, false])
 }

@@ -8,11 +8,10 @@ struct NATKeepaliveTests {
     private static let keepaliveSize: Int = 12
 
     /// The first member keeps its path to the second, a relay, alive.
-    private func idleNetwork(isBehindNAT: Bool = true, relayChecks: Bool = true) -> TestNetwork {
+    private func idleNetwork(isBehindNAT: Bool = true) -> TestNetwork {
         var network = TestNetwork(
             2, onOneLink: false,
-            capabilities: PathCapability.relays | PathCapability.isMetered
-                | (relayChecks ? PathCapability.checksNATKeepalives : 0))
+            capabilities: PathCapability.relays | PathCapability.isMetered)
         if isBehindNAT {
             var actions: [PathAction] = []
             network.finders[0].networkChanged(
@@ -37,10 +36,9 @@ struct NATKeepaliveTests {
         #expect(keepalives(of: 1, in: network) == 0)
     }
 
-    @Test("A public node sends none, and a relay of an earlier release gets none")
+    @Test("A public node sends none")
     func unneeded() {
         #expect(keepalives(of: 0, in: idleNetwork(isBehindNAT: false)) == 0)
-        #expect(keepalives(of: 0, in: idleNetwork(relayChecks: false)) == 0)
     }
 
     @Test("They end when the path to the relay is no longer needed")

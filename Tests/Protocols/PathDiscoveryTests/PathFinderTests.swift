@@ -56,8 +56,9 @@ func duplicateIdentity() {
     var site = Site([testConfiguration(1), copy])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
     site.settle()
-    #expect(site.finders[0].hasCloneEvents)
-    #expect(!site.finders[1].hasCloneEvents)
+    // The response prompts an exchange of identity claims.
+    site.settle()
+    #expect(site.finders[0].hasCloneEvents && site.finders[1].hasCloneEvents)
     #expect(introductions(site.log[0] + site.log[1]).isEmpty)
 
     // Replay the hello and the welcome of a previous run to a later one.
@@ -73,11 +74,14 @@ func duplicateIdentity() {
             datagram, from: earlier.addresses[1], at: earlier.now, random: &earlier.random,
             into: &actions)
     }
-    #expect(!restarted.hasCloneEvents)
+    var claims: [PathAction] = []
+    restarted.timeout(at: earlier.now, random: &earlier.random, into: &claims)
+    #expect(!claims.contains { if case .send = $0 { true } else { false } })
 
     // A reflected hello is not a clone either.
     var mirror = Site([testConfiguration(1), testConfiguration(1)])
     mirror.finders[0].addCandidate(mirror.addresses[1], source: .lan, at: mirror.now)
+    mirror.settle()
     mirror.settle()
     #expect(!mirror.finders[0].hasCloneEvents && !mirror.finders[1].hasCloneEvents)
 }

@@ -43,8 +43,8 @@ struct TestNetwork {
     /// The destinations of all TCP connection attempts.
     private(set) var connections: [SocketAddress] = []
 
-    /// The ID of the last probe that a member has requested inside a tunnel.
-    private(set) var lastTunnelProbe: UInt32?
+    /// By member, the ID of the last probe that it has requested inside a tunnel.
+    private(set) var lastTunnelProbes: [Int: UInt32] = [:]
 
     init(
         _ count: UInt32 = 3, onOneLink: Bool = true, hasSecondNetwork: Bool = false,
@@ -136,7 +136,7 @@ struct TestNetwork {
     private mutating func execute(_ actions: [PathAction], of sender: Int) {
         for action in actions {
             if case .selected(_, let address) = action { selections.append((sender, address)) }
-            if case .probeTunnel(_, _, let id) = action { lastTunnelProbe = id }
+            if case .probeTunnel(_, _, let id) = action { lastTunnelProbes[sender] = id }
             if case .socket(.connect(let address, _)) = action { connections.append(address) }
             guard case .send(let datagram, let target) = action,
                 let (bytes, hop) = finders[sender].route(datagram, to: target),

@@ -99,14 +99,13 @@ struct PolicyReviewTests {
         #expect(try review("groups: {sensors: []}\nrules: []").warnings == [])
     }
 
-    @Test("The review warns about earlier releases, unlisted machines and invitations' groups")
+    @Test("The review warns about unlisted machines and invitations' groups")
     mutating func warnings() throws {
-        access.machines[0].enforces = false
         access.machines[1].invitedGroups = ["sensors"]
         access.machines[2].invitedGroups = ["kiosks"]
         let warnings = try review("groups: {admins: [beta]}\nrules: []").warnings
         let parts = [
-            "by-token: alpha", "groups that beta got", "group kiosks", "upgrade alpha:",
+            "by-token: alpha", "groups that beta got", "group kiosks",
         ]
         #expect(
             warnings.count == parts.count && zip(warnings, parts).allSatisfy { $0.contains($1) },

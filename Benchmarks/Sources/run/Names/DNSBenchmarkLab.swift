@@ -48,7 +48,8 @@ final class DNSBenchmarkLab {
     func ours(binary: String) throws -> DNSServerUnderTest {
         let token = "\(directory)/token"
         let made = try execute([
-            binary, "token", "new", "--no-found", "--name", "bench", "--dht", "off", "--admin-key",
+            binary, "token", "new", "--no-bootstrap", "--name", "bench", "--dht", "off",
+            "--admin-key",
             "\(directory)/root.key",
         ])
         guard made.output.split(separator: "\n").count == 1 else {

@@ -132,8 +132,6 @@ protocol DatastoreJoining: AnyObject {
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8]
     /// Whether a joiner's request is one for this datastore.
     func isValid(request: [UInt8]) -> Bool
-    /// Returns why this cluster can never admit `joiner`, or `nil`.
-    func refusal(of joiner: HostIdentity) -> JoinRejectionReason?
     func nextAction(for admission: Admission, among nodes: [DatastoreNode]) throws(HostFailure)
         -> AdmissionAction
     /// Returns the encoded grant, which is secret, or `nil` if another server is joining.
@@ -220,7 +218,6 @@ extension DatastoreDriver {
     var takeover: K3sTakeover? { nil }
     func agentLossReason(_ record: HostRecord) -> String? { nil }
     func hasMissedServerChange(to servers: [IPAddress]) -> Bool { false }
-    func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
     func forgetRemoval() {}
     func wasRemoved(_ record: HostRecord) -> Bool { false }

@@ -38,7 +38,7 @@ extension DatastoreHost {
     ///
     /// - Parameter servers: the ready servers that the mesh reports.
     func reportInsteadOfStart(_ rollback: RollbackDetector, servers: [IPAddress]) -> HostReport? {
-        guard let pause = DatastorePause.current(in: paths.directory) else {
+        guard let pause = DatastorePause(in: paths.directory) else {
             guard rollback.isProven(by: recentOutput) else { return nil }
             stopDatastore()
             rollback.reset()

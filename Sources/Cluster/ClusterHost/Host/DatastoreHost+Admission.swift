@@ -36,9 +36,6 @@ extension DatastoreHost {
             let cause = HostFailure("this server's CA or settings are not the certified ones")
             return postpone(admission, .notServing, because: cause)
         }
-        if let reason = driver.refusal(of: admission.joiner) {
-            return admission.refused(reason)
-        }
         if let mark = HistoryFile(in: paths.directory)?.history.mark, mark != .original {
             try shareHistory(mark, record)
         }

@@ -181,7 +181,7 @@ final class K3sDriver: TokenDriver {
         if files.allSatisfy({ fileExists($0) }) { return }
         try store(
             secret: SystemRandom.bytes(32).hex, agentSecret: nil,
-            settings: try sharedSettings.configured(routesPods: identity.routesPods))
+            settings: try sharedSettings.configured(routesPods: true))
     }
 
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
@@ -385,12 +385,6 @@ final class K3sDriver: TokenDriver {
     func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool { node.name == record.name }
 
     // MARK: - Other machines
-
-    func refusal(of joiner: HostIdentity) -> JoinRejectionReason? {
-        let needsRoutes =
-            (try? sharedSettings.effectiveSettings())?.contains(K3sPlan.routingBackend) ?? false
-        return needsRoutes && !joiner.routesPods ? .withoutPodRoutes : nil
-    }
 
     func grant(
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole

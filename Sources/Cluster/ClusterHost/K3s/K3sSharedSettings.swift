@@ -39,7 +39,7 @@ struct K3sSharedSettings {
     /// Returns the settings that the operator configured before the bootstrap, excluding the
     /// drop-in.
     ///
-    /// - Parameter routesPods: whether every machine has routes to the pod networks.
+    /// - Parameter routesPods: `false` for an adopted K3s, which keeps its backend.
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
         let (earlier, later) = try k3s.operatorFiles()
         let config = K3sConfig(files: earlier + later)
@@ -55,13 +55,6 @@ struct K3sSharedSettings {
                     + "network; for dual stack, list the IPv6 network second")
         }
         return lines
-    }
-
-    /// Returns this server's effective settings.
-    func effectiveSettings() throws(HostFailure) -> [String] {
-        let later = K3sConfig(files: (try? k3s.operatorFiles().later) ?? [])
-        return K3sPlan.criticalSettings(
-            in: K3sPlan.activeSettings(certified: try certifiedFile().config, later: later))
     }
 
     /// - Throws: if this server would start with settings other than the certified ones. Records

@@ -33,8 +33,7 @@ package struct DatastorePause: Hashable, Sendable {
     package init?(in directory: String) {
         let path = Self.path(.held, in: directory)
         guard fileExists(path) else {
-            let isRequested =
-                fileExists(Self.path(.requested, in: directory)) && !Self.isStale(in: directory)
+            let isRequested = fileExists(Self.path(.requested, in: directory))
             guard isRequested || fileExists(Self.path(.damaged, in: directory)) else { return nil }
             self = isRequested ? .requested : .damaged
             return
@@ -50,30 +49,8 @@ package struct DatastorePause: Hashable, Sendable {
             Self.path(kind, in: directory), Array("\(kind.rawValue)\n\(reason)\n".utf8))
     }
 
-    /// Releases before 0.5.0 ignore the operator's pause, which must not apply again after an
-    /// upgrade. Every release deletes the start permit when it starts the datastore, so a stopped
-    /// datastore gets a void permit, and the pause lasts only as long as that file.
-    fileprivate static func tieToPermit(in directory: String) throws(HostFailure) {
-        try StartPermit(directory: directory).issue(until: .zero)
-        let text = "\(PauseKind.requested.rawValue)\n\(requested.reason)\n\(permitMark)\n"
-        try writeFile(path(.requested, in: directory), Array(text.utf8))
-    }
-
-    private static let permitMark: String = "ends with the permit"
-
-    private static func isStale(in directory: String) -> Bool {
-        (try? readText(path(.requested, in: directory)))?.contains(permitMark) == true
-            && !fileExists(StartPermit(directory: directory).path)
-    }
-
     static func remove(_ kind: PauseKind, from directory: String) {
         removeFile(path(kind, in: directory))
-    }
-
-    /// The pause that applies to the next start. Deletes one that is stale.
-    static func current(in directory: String) -> DatastorePause? {
-        if isStale(in: directory) { remove(.requested, from: directory) }
-        return DatastorePause(in: directory)
     }
 }
 
@@ -91,10 +68,6 @@ extension ClusterExecutor {
         try pause.store(in: directory)
         if pause.kind == .requested { yieldLeadership() }
         stop(reason: pause.reason)
-        // Without the tie, as on a full disk, the pause still holds.
-        if pause.kind == .requested, DatastorePause(in: directory)?.kind == .requested {
-            try? DatastorePause.tieToPermit(in: directory)
-        }
     }
 
     /// Ends a pause. Unless there is another, the datastore starts again with its current data.

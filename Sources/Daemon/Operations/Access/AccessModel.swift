@@ -81,7 +81,7 @@ package struct AccessMachineModel: Codable, Hashable, Sendable {
     package var groups: [String] = []
     /// The groups of its invitation, which apply unless the policy lists the machine in a group.
     package var invitedGroups: [String] = []
-    /// Whether its release enforces access policies.
+    /// Always true.
     package var enforces: Bool = true
     /// Nodes before 0.3.0 omit it.
     package var online: Bool?

@@ -16,11 +16,8 @@ package struct ShowAccess: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> AccessModel {
-        let (state, log, denials, outdated) = await node.runtime.read { node in
-            (
-                AccessSnapshot(node), node.adminLog.state, node.recentDenials,
-                Set(node.members.filter { $1.predates(.enforcesAccessPolicy) }.keys)
-            )
+        let (state, log, denials) = await node.runtime.read { node in
+            (AccessSnapshot(node), node.adminLog.state, node.recentDenials)
         }
         let (roster, explainer) = (state.roster, state.explainer)
         func requestedName(_ key: Bytes32) -> String? {
@@ -41,7 +38,6 @@ package struct ShowAccess: NodeOperation {
                 let granted = MachineAccess(rawValue: log.grants[machine.id]?.access ?? 0)
                 if !granted.isEmpty { model.granted = granted.names }
                 model.online = !roster.offline.contains(machine.id)
-                model.enforces = !outdated.contains(machine.id)
                 return model
             })
         model.guests = roster.directory.guests.map {

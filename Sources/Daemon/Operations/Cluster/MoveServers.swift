@@ -36,7 +36,7 @@ package struct MoveServers: NodeOperation, Codable {
                 case .blocked(let obstacle): obstacle.isFailure ? .unavailable : .refused
                 case .unknown: .notFound
                 case .repeated: .invalid
-                case .inProgress, .extraServer, .notServer, .notAgent, .outdated,
+                case .inProgress, .extraServer, .notServer, .notAgent,
                     .fixedRole,
                     .denied:
                     .refused

@@ -30,8 +30,8 @@ package struct PlanScaling: NodeOperation {
         package var refusal: ScalingObstacleModel?
         /// Why no role may change at present.
         package var serverProblem: ScalingObstacleModel?
-        /// The hostnames of the servers and potential servers whose release ignores the number.
-        package var outdated: [String]
+        /// Always empty.
+        package var outdated: [String] = []
         /// Whether the cluster has yet to reach the number of the last `cluster scale`.
         package var isScaling: Bool
         /// Whether the cluster has that number, or as many servers as its machines allow.
@@ -46,10 +46,7 @@ package struct PlanScaling: NodeOperation {
         {
             await node.refreshRoster()
         }
-        let (health, outdated) = await node.runtime.read { state in
-            let health = state.roster(at: SystemClock.boot())
-            return (health, state.machinesIgnoringScale(health))
-        }
+        let health = await node.runtime.read { $0.roster(at: SystemClock.boot()) }
         let count = servers ?? health.serverLimit
         let obstacle = health.obstacle(to: .scale(to: count))
         let isRefused = obstacle?.isFinal == true
@@ -58,7 +55,7 @@ package struct PlanScaling: NodeOperation {
             plan: ScalingPlanModel(health, servers: count),
             refusal: isRefused ? obstacle.map(ScalingObstacleModel.init) : nil,
             serverProblem: isRefused ? nil : obstacle.map(ScalingObstacleModel.init),
-            outdated: outdated.map(health.hostname).sorted(), isScaling: health.isScaling,
+            isScaling: health.isScaling,
             isSettled: step == .done)
         if case .waiting(let obstacle) = step { answer.waitingFor = ScalingObstacleModel(obstacle) }
         return answer

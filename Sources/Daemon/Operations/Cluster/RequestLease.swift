@@ -106,9 +106,8 @@ package struct LeaseModel: Codable, Hashable, Sendable {
 }
 
 extension LeaseModel {
-    /// Whether the session held the lease and lost it. Nodes of the first release report no cause,
-    /// and always used this reason.
-    package var isLost: Bool { cause == .lost || cause == nil && reason == "the lease is lost" }
+    /// Whether the session held the lease and lost it.
+    package var isLost: Bool { cause == .lost }
 }
 
 extension LeaseModel.Cause {

@@ -8,7 +8,7 @@ import ProcessSupport
 extension Diagnosis {
     /// Names the cause when another process keeps this machine's etcd from starting.
     var etcdPortFindings: [Diagnostic] {
-        guard details?.needsEtcdPorts == true, let port = probes.occupiedEtcdPort else { return [] }
+        guard details.needsEtcdPorts, let port = probes.occupiedEtcdPort else { return [] }
         let other = Remedy(.manual("stop the process that `ss -ltnp 'sport = :\(port)'` shows"))
             .then(.run(.reload, on: .thisMachine))
         let packaged = probes.etcdStopCommand.map { command in
@@ -24,7 +24,7 @@ extension Diagnosis {
     }
 
     var clusterPortFindings: [Diagnostic] {
-        guard let details, let ingress = details.ingress, ingress.hasKubernetes,
+        guard let ingress = details.ingress, ingress.hasKubernetes,
             status.cluster.works
         else { return [] }
         guard ingress.closedPorts.isEmpty else {
@@ -48,7 +48,7 @@ extension Diagnosis {
 
     var previousDataFindings: [Diagnostic] {
         // The largest; the next run lists the rest.
-        let listed = (details?.previousData ?? []).prefix(10)
+        let listed = details.previousData.prefix(10)
         return [true, false].compactMap { isUrgent -> Diagnostic? in
             let group = listed.filter { $0.isOnFullDisk == isUrgent }
             guard !group.isEmpty else { return nil }
@@ -69,7 +69,7 @@ extension Diagnosis {
     }
 
     var newerDataFindings: [Diagnostic] {
-        (details?.dataNewerThanBackup ?? []).map { path in
+        details.dataNewerThanBackup.map { path in
             Diagnostic(
                 .dataNewerThanBackup,
                 "\(path) holds data that is newer than the backup from which the cluster was rebuilt",

@@ -30,7 +30,7 @@ extension Diagnosis {
 
     /// The DHT's slots change every hour. A machine without a clock battery starts in the past.
     private func clock(_ dht: DHTModel) -> Diagnostic? {
-        guard dht.mode == "public", let clock = details?.clock, clock.seconds < Self.earliestTime
+        guard dht.mode == "public", let clock = details.clock, clock.seconds < Self.earliestTime
         else { return nil }
         return Diagnostic(
             .dhtClockWrong, status.peers.contains { $0.state == .alive } ? .note : .problem)

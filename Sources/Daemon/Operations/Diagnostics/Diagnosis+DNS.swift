@@ -23,7 +23,7 @@ extension Diagnosis {
         guard let servedName, let dnsUpstreams else {
             // Without an interface, the mesh addresses cannot be bound.
             let action: Remedy.Action =
-                details?.hasInterface == false
+                !details.hasInterface
                 ? .manual("set the dns option to a local address and port")
                 : .set("dns", "on")
             return [
@@ -42,7 +42,7 @@ extension Diagnosis {
     /// Docker replaces systemd-resolved's stub with its upstream servers, which exclude the node.
     private func defaultBridgeFindings(_ own: NameModel) -> [Diagnostic] {
         guard let resolver = probes.resolver, resolver.owner == .systemdResolved,
-            details?.resolver.first?.level == .good, let listed = resolver.dockerAddresses,
+            details.resolver.first?.level == .good, let listed = resolver.dockerAddresses,
             let address = status.node.ipv4, !listed.contains(where: own.addresses.contains)
         else { return [] }
         let setting = #""dns": ["\#(address)"]"#
@@ -61,7 +61,7 @@ extension Diagnosis {
     /// they would bypass the exit node, or loop.
     private func dockerFindings(upstreams: [String]) -> [Diagnostic] {
         let docker = SocketAddress(ip: .v4(0x7F00_000B), port: 53)
-        guard let details, details.unroutedHostServers.contains(docker),
+        guard details.unroutedHostServers.contains(docker),
             details.resolver.first?.level == .good, !upstreams.contains("\(docker)")
         else { return [] }
         return [
@@ -77,7 +77,7 @@ extension Diagnosis {
         guard !servers.isEmpty else {
             // The node omits a configured upstream only if that is its own address.
             let fix =
-                details?.dnsUpstreams.isEmpty == false
+                !details.dnsUpstreams.isEmpty
                 ? "start this machine's own DNS server, which dns-upstream selects, on 127.0.0.1 too"
                 : "add a nameserver line to /etc/resolv.conf"
             return Diagnostic(
@@ -99,7 +99,7 @@ extension Diagnosis {
             refusing.isEmpty
             ? "reconnect that server" : "let that server resolve names for this machine"
         let repair: Remedy =
-            details?.dnsUpstreams.isEmpty == false
+            !details.dnsUpstreams.isEmpty
             ? Remedy(.local(.unset("dns-upstream")), "if `set` selected that server")
                 .or(.manual("correct dns-upstream in the node's configuration"))
             : Remedy(.manual("\(fix), or put a working one in /etc/resolv.conf"))
@@ -154,11 +154,10 @@ extension Diagnosis {
             probes.ownAddresses.isEmpty
             ? "programs of this machine cannot resolve \(own.name)"
             : "programs of this machine resolve \(own.name) to the wrong address"
-        guard let integration = details?.resolver.first else {
-            // A node of an earlier release does not report whether the integration is on.
+        guard let integration = details.resolver.first else {
             let servers = own.addresses.joined(separator: " or ")
             return Diagnostic(
-                .hostnameUnresolved, details == nil ? .note : .detail, text,
+                .hostnameUnresolved, .detail, text,
                 remedy: Remedy(.setIntegration(.auto), "if this machine needs mesh names")
                     .or(.manual("set the system's DNS server to \(servers)")))
         }
@@ -166,7 +165,7 @@ extension Diagnosis {
             return Diagnostic(
                 .hostnameUnresolved, integration.level, "\(text): \(integration.text)",
                 remedy: integration.remedy
-            ).lasting(details?.uptime ?? .zero)
+            ).lasting(details.uptime)
         }
         return Diagnostic(
             .hostnameUnresolved, .problem, "\(text), although the node has \(integration.text)",

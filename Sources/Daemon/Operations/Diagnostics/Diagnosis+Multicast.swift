@@ -6,11 +6,11 @@ import MeshNode
 extension Diagnosis {
     /// A node with a live peer learns of its neighbors through the mesh, and needs no multicast.
     var awaitsLocalPeers: Bool {
-        details?.usesLocalDiscovery == true && !status.peers.contains { $0.state == .alive }
+        details.usesLocalDiscovery && !status.peers.contains { $0.state == .alive }
     }
 
     var multicastFindings: [Diagnostic] {
-        guard awaitsLocalPeers, let details, let block = probes.multicastBlock else { return [] }
+        guard awaitsLocalPeers, let block = probes.multicastBlock else { return [] }
         let hasDHT = status.dht.map { $0.nodesIPv4 + $0.nodesIPv6 > 0 } ?? false
         let hasOtherDiscovery = hasDHT || details.contact?.hasConfiguredPeers == true
         let remedy = Remedy(

@@ -14,14 +14,14 @@ extension Diagnosis {
         if let gateway = gateway() { findings.append(gateway) }
         let alive = status.peers.filter { $0.state == .alive }
         findings += udpFindings(alive) + filteredPathFindings(alive)
-        if let failure = details?.httpProxyFailure {
+        if let failure = details.httpProxyFailure {
             findings.append(
                 Diagnostic(
                     .httpProxyFailed, alive.isEmpty ? .problem : .note, failure,
                     remedy: Remedy(.manual("check HTTPS_PROXY and the proxy's rules"))
                         .or(Self.enableTLSOnPeer, "if the proxy allows only port 443")))
         }
-        if let failure = details?.tlsListenerFailure {
+        if let failure = details.tlsListenerFailure {
             findings.append(Diagnostic(.relayTLSFailed, failure))
         }
         if let summary = healthyPaths(alive) { findings.append(summary) }
@@ -91,7 +91,8 @@ extension Diagnosis {
     private func udpFindings(_ alive: [PeerModel]) -> [Diagnostic] {
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
-        if let transport = details?.transport, transport != .auto {
+        let transport = details.transport
+        if transport != .auto {
             let peerFix: Remedy.Action =
                 transport == .tls
                 ? Self.enableTLSOnPeer

@@ -12,21 +12,12 @@ extension Diagnosis {
         guard let access, let policy = access.policy, policy.readable,
             let own = access.machines.first
         else { return [] }
-        var findings = [
+        let findings = [
             Diagnostic(
                 .policyActive,
                 "access policy version \(policy.version) is in force; this machine's groups: "
                     + own.groups.joined(separator: ", "))
         ]
-        let outdated = access.machines.filter { !$0.enforces }.map(\.label).sorted()
-        if !outdated.isEmpty {
-            findings.append(
-                Diagnostic(
-                    .policyNotEnforced,
-                    "these members run a release that does not enforce the access policy, so they "
-                        + "cannot protect themselves, their subnets or their guests: "
-                        + outdated.joined(separator: ", ")))
-        }
         var seen: Set<String> = []
         let recent = access.denials.filter {
             $0.lastSeenSeconds < Self.denialAgeLimit && seen.insert($0.text).inserted

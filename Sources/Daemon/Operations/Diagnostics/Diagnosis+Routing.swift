@@ -20,7 +20,7 @@ extension Diagnosis {
                         .add(
                             route.network, to: "accept-routes",
                             on: .described("each node that needs this route"))))
-            case .refused where details?.deniedRoutes.contains(route.network) == true:
+            case .refused where details.deniedRoutes.contains(route.network):
                 Diagnostic(
                     .routeRejected, route.words,
                     remedy: Remedy(.admin(.showPolicy))

@@ -16,13 +16,13 @@ extension Diagnosis {
                         .or(.useToken(.newInvitation, on: .thisMachine))))
         }
 
-        let outdated = trust.members.filter(\.outdated).map(\.label).sorted()
+        let outdated = trust.members.filter { $0.outdated && $0.online }.map(\.label).sorted()
         if !outdated.isEmpty {
             findings.append(
                 Diagnostic(
-                    .membersOutdated, trust.tokenOpen ? .note : .problem,
-                    "these members run a release that accepts a closed token and rejects invited "
-                        + "nodes: \(outdated.joined(separator: ", "))",
+                    .membersOutdated,
+                    "these members run a release before 0.6.0, which may ignore revocations and "
+                        + "the access policy: \(outdated.joined(separator: ", "))",
                     remedy: Remedy(.manual("upgrade them"))))
         }
         if trust.needsRotation {

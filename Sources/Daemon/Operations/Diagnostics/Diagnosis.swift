@@ -59,11 +59,8 @@ package struct Diagnosis: Sendable {
     }
 
     package var status: StatusModel
-    /// `nil` for a node of an earlier release.
-    package var details: NodeDetails?
-    /// `nil` for a node of an earlier release.
+    package var details: NodeDetails
     package var trust: TrustModel?
-    /// `nil` for a node of an earlier release.
     package var access: AccessModel?
     package var names: [NameModel] = []
     /// `nil` if the node's DNS server is not running.
@@ -73,14 +70,14 @@ package struct Diagnosis: Sendable {
     /// Without probes, the findings about DNS are unknown.
     var hasProbes = true
 
-    package init(status: StatusModel, details: NodeDetails?) {
+    package init(status: StatusModel, details: NodeDetails) {
         self.status = status
         self.details = details
     }
 
     package var report: DoctorReport {
         let sections: [[Diagnostic]] = [
-            etcdPortFindings, details?.warnings ?? earlierReleaseFindings, multicastFindings,
+            etcdPortFindings, details.warnings, multicastFindings,
             outputFindings, probes.memberRoutes, pathFindings,
             routeFindings, exitFindings, podFindings, guestFindings, proxyFindings, portFindings,
             Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"), dnsFindings,
@@ -88,10 +85,10 @@ package struct Diagnosis: Sendable {
             serviceAccessFindings, newerDataFindings, trustFindings, policyFindings,
             sandboxFindings,
         ]
-        let all = Array(sections.joined()).reported(details?.discardGuard ?? DiscardGuard())
+        let all = Array(sections.joined()).reported(details.discardGuard)
         let findings = all.map { finding in
             var local = finding
-            local.remedy = finding.remedy.forInstallation(probes.service, details ?? NodeDetails())
+            local.remedy = finding.remedy.forInstallation(probes.service, details)
             return local
         }
         return DoctorReport(hostname: status.node.hostname, findings: findings)
@@ -108,30 +105,6 @@ package struct Diagnosis: Sendable {
 
     private var outputFindings: [Diagnostic] {
         probes.outputBlock?.findings(hasPeer: status.peers.contains { $0.state == .alive }) ?? []
-    }
-
-    /// A node that cannot diagnose itself reports its findings only as text in its status.
-    private var earlierReleaseFindings: [Diagnostic] {
-        let host = (status.host ?? []).map(\.warning)
-        let warnings = (status.node.warnings ?? []).filter { !host.contains($0) }
-        let contact = MeshContact(
-            knownPeers: status.peers.count, onlinePeers: status.peers.count { $0.state == .alive })
-        let outdated = Diagnostic(
-            .nodeOutdated,
-            "the running node (\(status.node.version)) is an earlier release than this command, "
-                + "so some checks are missing")
-        return warnings.map { Diagnostic(.nodeWarning, $0) } + hostFindings
-            + contact.findings
-            + (status.cluster.findings ?? []).map(Diagnostic.init) + [outdated]
-    }
-
-    private var hostFindings: [Diagnostic] {
-        (status.host ?? []).map { host in
-            Diagnostic(
-                code: host.code ?? FindingCode.hostFinding.name, section: host.subject,
-                level: host.isProblem ? .problem : .note, text: host.text,
-                remedy: Remedy(.manual(host.fix)))
-        }
     }
 
     private static func findings(for ciphers: [PacketCipherModel], verb: String) -> [Diagnostic] {

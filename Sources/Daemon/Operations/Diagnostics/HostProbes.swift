@@ -39,14 +39,14 @@ package struct HostProbes: Sendable {
         async let resolver = try? runBlocking { privileges.resolverReport() }
         async let unresponsive = try? runBlocking {
             DNSServerProbe.unresponsive(
-                upstreams, configured: diagnosis.details?.dnsUpstreams ?? [],
-                overTCP: diagnosis.details?.tcpUpstreams ?? [])
+                upstreams, configured: diagnosis.details.dnsUpstreams,
+                overTCP: diagnosis.details.tcpUpstreams)
         }
         async let refusing = try? runBlocking {
             DNSServerProbe.refusing(
-                upstreams, refusals: diagnosis.details?.dnsRefusals ?? [:],
-                configured: diagnosis.details?.dnsUpstreams ?? [],
-                overTCP: diagnosis.details?.tcpUpstreams ?? [])
+                upstreams, refusals: diagnosis.details.dnsRefusals,
+                configured: diagnosis.details.dnsUpstreams,
+                overTCP: diagnosis.details.tcpUpstreams)
         }
         async let addresses = try? runBlocking {
             name.map { HostResolver.addresses(of: $0, port: 0) } ?? []
@@ -54,16 +54,15 @@ package struct HostProbes: Sendable {
         async let hasPortal = try? runBlocking { mayBePortal && CaptivePortal.isPresent() }
         async let block = try? runBlocking {
             diagnosis.awaitsLocalPeers
-                ? privileges.multicastBlock(interface: diagnosis.details?.interfaceName) : nil
+                ? privileges.multicastBlock(interface: diagnosis.details.interfaceName) : nil
         }
         async let output = try? runBlocking {
-            diagnosis.details.flatMap {
-                privileges.outputBlock(interface: $0.interfaceName, port: $0.listenPort)
-            }
+            privileges.outputBlock(
+                interface: diagnosis.details.interfaceName, port: diagnosis.details.listenPort)
         }
         let members: [IPAddress] = diagnosis.status.peers.filter { $0.state == .alive }
             .flatMap { [$0.ipv4, $0.ipv6] }.compactMap { $0.flatMap { IPAddress($0) } }
-        let interface = diagnosis.details?.interfaceName
+        let interface = diagnosis.details.interfaceName
         async let routes = try? runBlocking {
             interface.map { MemberRoutes.findings(for: members, interface: $0) } ?? []
         }

@@ -23,14 +23,6 @@ package struct RunDoctor: NodeOperation {
     package func perform(on node: RunningNode) async -> DoctorReport {
         await node.doctorRun.value { await node.diagnosis(isProbing: true).report }
     }
-
-    /// Runs the same diagnosis in this process, for a node of an earlier release that lacks the
-    /// route.
-    package static func perform(through client: APIClient, status: StatusModel) async
-        -> DoctorReport
-    {
-        await Diagnosis(collectingFrom: client, status: status, details: nil).report
-    }
 }
 
 extension RunningNode {
@@ -129,43 +121,21 @@ extension RunningNode {
     }
 }
 
-/// A node that operations can be run on, in this process or through its API.
-private protocol OperationTarget: Sendable {
-    var privileges: any NodePrivileges { get }
-
-    /// `nil` if the operation fails.
-    func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer?
-}
-
-extension RunningNode: OperationTarget {
-    fileprivate var privileges: any NodePrivileges { runtime.privileges }
-
-    fileprivate func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer? {
-        try? await operation.perform(on: self)
-    }
-}
-
-extension APIClient: OperationTarget {
-    fileprivate var privileges: any NodePrivileges { OwnPrivileges() }
-
-    fileprivate func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer? {
-        try? await ask(operation)
-    }
-}
-
 extension Diagnosis {
     fileprivate init(
-        collectingFrom node: some OperationTarget, status: StatusModel, details: NodeDetails?,
-        isProbing: Bool = true
+        collectingFrom node: RunningNode, status: StatusModel, details: NodeDetails, isProbing: Bool
     ) async {
+        func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer? {
+            try? await operation.perform(on: node)
+        }
         self.init(status: status, details: details)
-        trust = await node.result(of: ShowTrust())
-        access = await node.result(of: ShowAccess())
+        trust = await result(of: ShowTrust())
+        access = await result(of: ShowAccess())
         hasProbes = isProbing
         guard isProbing else { return }
-        names = await node.result(of: ListNames()) ?? []
-        dnsUpstreams = await node.result(of: ShowDNSCounters())?.upstreams
-        hasOtherEtcd = await node.result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false
-        probes = await HostProbes.run(for: self, privileges: node.privileges)
+        names = await result(of: ListNames()) ?? []
+        dnsUpstreams = await result(of: ShowDNSCounters())?.upstreams
+        hasOtherEtcd = await result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false
+        probes = await HostProbes.run(for: self, privileges: node.runtime.privileges)
     }
 }

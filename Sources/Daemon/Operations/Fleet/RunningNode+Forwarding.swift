@@ -115,7 +115,7 @@ extension RunningNode {
 extension OptionChange {
     /// A later release may have options that this one does not know.
     fileprivate func affects(only options: [NodeOption]) -> Bool {
-        unsetAll != true && names.allSatisfy(options.flatMap(\.names).contains)
+        unsetAll != true && names.allSatisfy(options.map(\.rawValue).contains)
     }
 }
 
@@ -167,10 +167,6 @@ extension APIError {
                     .invalid,
                     "a remote request is limited to \(CallMessage.partSize) bytes, and its response to 2 MB",
                     fix: "change fewer options at once, or run the command on the machine")
-            case .tooOld:
-                APIError(
-                    .unavailable, "the node is too old to manage",
-                    fix: "upgrade it to 0.3.0 or later")
             case .offline:
                 APIError(
                     .unavailable, "the machine is offline",

@@ -107,7 +107,7 @@ struct MachineSelector: Sendable {
             for group in node.machines.endpoint(of: id).groups + ["all", "everyone"] {
                 groups[group, default: []].insert(id)
             }
-            if node.machines.facts(of: id).release >= .servesCalls { manageable.insert(id) }
+            if node.machines.facts(of: id).areKnown { manageable.insert(id) }
         }
     }
 

@@ -66,12 +66,12 @@ package struct GuestAccessModel: Codable, Hashable, Sendable {
     package var nameServers: [String]
     /// The mesh's zone.
     package var zone: String
-    /// Nodes of earlier releases, which a guest cannot reach.
-    package var unreached: [String]
+    /// Always empty.
+    package var unreached: [String] = []
     /// Whether the guest reaches the Internet through the machine; `networks` then has the default routes.
     package var usesExit: Bool?
-    /// Exit nodes of earlier releases, which forward to the Internet for every guest that they serve.
-    package var openExits: [String]?
+    /// Always empty.
+    package var openExits: [String]? = []
 }
 
 extension RunningNode {
@@ -95,8 +95,7 @@ extension RunningNode {
                 // Both families, so that none bypasses an exit node that has only one.
                 networks: usesExit ? ["0.0.0.0/0", "::/0"] : access.networks.map { "\($0)" },
                 nameServers: hasNames ? access.nameServers.map { "\($0)" } : [], zone: zone,
-                unreached: access.unreached.map { names[$0] ?? $0.short }, usesExit: usesExit,
-                openExits: access.openExits.map { names[$0] ?? $0.short })
+                usesExit: usesExit)
         }
         guard let model else {
             throw APIError(

@@ -6,7 +6,7 @@ extension Diagnosis {
 
     /// What this server could not do for the cluster's Services, Ingresses and HTTPRoutes.
     var serviceOutcomeFindings: [Diagnostic] {
-        let outcomes = (details?.serviceOutcomes ?? []).filter { $0.fix != nil }
+        let outcomes = details.serviceOutcomes.filter { $0.fix != nil }
         let sorted = outcomes.filter(\.isRefusal) + outcomes.filter { !$0.isRefusal }
         var findings = sorted.prefix(Self.outcomeLimit).map { outcome in
             Diagnostic(

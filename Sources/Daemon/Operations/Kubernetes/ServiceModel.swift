@@ -62,7 +62,7 @@ extension Diagnosis {
         findings += services.filter { $0.readyMachines != [] }.prefix(Self.serviceLimit).map {
             Diagnostic(.servicePublished, $0.summary)
         }
-        if let failure = details?.serviceFailure {
+        if let failure = details.serviceFailure {
             findings.append(
                 Diagnostic(
                     .servicesUnwatched,

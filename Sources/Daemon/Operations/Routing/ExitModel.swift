@@ -40,7 +40,7 @@ package struct ExitModel: Codable, Hashable, Sendable {
             case .carrying: .carrying
             case .unknown: .unknown
             case .unreached: .unreached
-            case .itself, .outdated, .notOffered, .denied, .cutOff: .refused
+            case .itself, .notOffered, .denied, .cutOff: .refused
             }
         guard state != .carrying else { return }
         let finding = exit.state.diagnostic(Remedy.Machine(exit.machine, name: exit.name))

@@ -72,7 +72,6 @@ extension TrustModel {
         quotaPercent = Dictionary(log.admins.map { ("\($0)", budget.quotaPercent(of: $0)) }) { $1 }
         zone = node.configuration.zone
         contact = node.contactStage
-        checkpointBlockers = node.checkpointBlockers.map(\.description)
         synchronizedSponsors = node.checkpointScope.confirmed.sorted().map(\.description)
         ledgerRevocations = node.ledgerEntries(bucket: LedgerBucket.policy).count
         unusedInvitation = node.configuration.unusedInvitation?.description
@@ -112,7 +111,7 @@ extension TrustModel {
             model.firstContactUnixSeconds = member.firstContact.seconds
             model.release = member.release.rawValue
             model.certificateBase64 = member.certificate.encode().base64
-            model.outdated = node.members[member.id]?.predates(.hasAdminLog) == true
+            model.outdated = node.members[member.id]?.isOutdated == true
             model.confirmed = member.confirmedDigest == node.adminLog.state.digest
             model.ledgerVersion = node.records.ledger.version(of: member.id)
             return model

@@ -55,8 +55,8 @@ package struct TrustModel: Codable, Hashable, Sendable {
 
     /// The mesh's DNS zone.
     package var zone: String?
-    /// The IDs of the members whose release prevents a checkpoint.
-    package var checkpointBlockers: [String]?
+    /// Always empty.
+    package var checkpointBlockers: [String]? = []
     /// The IDs of the members whose joins the node is known to have.
     package var synchronizedSponsors: [String]?
     /// How many revocations the ledger holds.

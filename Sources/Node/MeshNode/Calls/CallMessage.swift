@@ -72,7 +72,6 @@ package enum CallFailure: UInt8, Error, Hashable, Sendable {
     /// The node has restarted, or has discarded the response.
     case forgotten
     case tooLarge
-    case tooOld
     case offline
     case timedOut
 }

@@ -122,11 +122,7 @@ package struct Calls: Sendable {
     )
         throws(CallFailure) -> UInt64
     {
-        guard let member, member.mayBePresent else { throw .offline }
-        // Facts follow the record, so without a record the release is still unknown.
-        guard member.facts.release >= .servesCalls else {
-            throw member.record == nil ? .offline : .tooOld
-        }
+        guard let member, member.mayBePresent, member.facts.areKnown else { throw .offline }
         guard request.count <= CallMessage.partSize else { throw .tooLarge }
         guard outgoing.count < Self.outgoingLimit else { throw .busy }
         let (id, now) = (context.random.next(), context.now.boot)

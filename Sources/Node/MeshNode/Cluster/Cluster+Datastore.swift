@@ -59,7 +59,7 @@ extension Cluster {
     ) {
         let settings = facts.settings
         var facts = GenesisFacts(servers: wantedServers)
-        facts.setPorts(closed: true)
+        facts.closesPorts = true
         if let appointment = founding.appointment {
             facts = GenesisFacts(certified: appointment.facts)
         }

@@ -79,10 +79,10 @@ extension Cluster {
         let demoted = leases.voters.filter {
             !servers.contains($0) && (isListComplete || coordinator.isReadyAgent($0))
         }
-        // An earlier release would never vote in an appointed chain.
+        // Until a server's facts arrive, nothing shows that it would vote in an appointed chain.
         let candidates = servers.filter {
             !areLeasesAppointed || $0 == node
-                || members[$0].map { $0.facts.release >= .followsAppointments } == true
+                || members[$0]?.facts.areKnown == true
         }
         var alive: Set<NodeID> = [node]
         for (node, member) in members where member.state == .alive { alive.insert(node) }

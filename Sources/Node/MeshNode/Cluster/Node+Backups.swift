@@ -18,7 +18,7 @@ extension Node {
         let servers = cluster.coordinator.readyServers
         return servers.filter { $0 == id }
             + servers.filter {
-                members[$0].map { $0.facts.release >= .followsAppointments } == true
+                members[$0]?.facts.areKnown == true
             }
     }
 

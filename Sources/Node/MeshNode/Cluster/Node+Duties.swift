@@ -51,7 +51,7 @@ extension Node {
     package func dutyReport(at now: BootInstant) -> DutyReport {
         let (founding, health) = (cluster.founding, roster(at: now))
         var facts = GenesisFacts(certified: founding.readyFacts)
-        if founding.readyCAHash == nil { facts.setPorts(closed: true) }
+        facts.closesPorts = !facts.opensPorts
         // A token that designates its founder leaves the number of servers to that machine.
         var usual = founding.policy?.servers
         if case .designated? = founding.policy?.mode, founding.policy?.voterLimit == 1,

@@ -26,12 +26,3 @@ extension AdminState {
         serverCount.map { ServerTarget(version: $0.version, servers: $0.count) }
     }
 }
-
-extension Node {
-    /// The servers and potential servers whose release ignores `cluster scale`.
-    package func machinesIgnoringScale(_ health: Roster) -> [NodeID] {
-        health.potentialServers.filter { machine in
-            members[machine].map { $0.facts.release < .followsServerCount } ?? false
-        }
-    }
-}

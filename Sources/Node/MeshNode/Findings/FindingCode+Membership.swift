@@ -13,9 +13,8 @@ extension FindingCode {
         "peers-pending", .membership, .note, remedy: Remedy(.admitPending))
     /// A forgotten machine that was a server has tried to return, but its token or invitation is closed.
     package static let forgottenServer = Self("forgotten-server-running", .membership, .problem)
-    /// Members run a release that ignores the admin log or its checkpoints. Ignoring the log is a
-    /// problem once the token is closed.
-    package static let membersOutdated = Self("members-outdated", .membership, .note, .problem)
+    /// Members run a release that is too old for this node.
+    package static let membersOutdated = Self("members-outdated", .membership, .problem)
     /// The cluster is ready, and the token still admits machines.
     package static let tokenOpen = Self(
         "token-open", .membership, .note, text: "anyone who has the token can still join the mesh",
@@ -80,9 +79,6 @@ extension FindingCode {
     package static let policyDeniesExit = Self(
         "policy-denies-exit", .access, .problem,
         text: "the access policy does not allow this machine to be an exit node")
-    /// Some members run a release that does not enforce the access policy.
-    package static let policyNotEnforced = Self(
-        "policy-not-enforced", .access, .problem, remedy: Remedy(.manual("upgrade them")))
     /// This node denied a flow in the last 10 minutes. It is a problem while this machine keeps
     /// sending it.
     package static let trafficDenied = Self("traffic-denied", .access, .note, .problem)

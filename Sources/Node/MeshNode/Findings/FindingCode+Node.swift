@@ -10,9 +10,6 @@ extension FindingCode {
     package static let nodeUnresponsive = Self("node-unresponsive", .node, .problem)
     /// The node rejected the request, or its response is invalid.
     package static let nodeRequestFailed = Self("node-request-failed", .node, .problem)
-    /// The running node is too old for some checks of the command.
-    package static let nodeOutdated = Self(
-        "node-outdated", .node, .note, remedy: Remedy(.restartNode()))
     /// The installed service's configuration has an error.
     package static let configInvalid = Self("config-invalid", .node, .problem)
     /// The installed service has no token.
@@ -31,8 +28,6 @@ extension FindingCode {
     /// This machine was revoked.
     package static let nodeRevoked = Self(
         "node-revoked", .node, .problem, explainedBy: [.nodePending])
-    /// A machine with an earlier release uses a copy of this identity.
-    package static let duplicateIdentity = Self("duplicate-identity", .node, .problem)
     /// This machine has no IPv4 address, or a local route overlaps the mesh's range.
     package static let addressRange = Self("address-range", .node, .problem, .note)
     /// `address` has changed, but a machine in the cluster keeps its address until `cluster
@@ -84,8 +79,6 @@ extension FindingCode {
     /// A setting of the access policy is invalid on this machine, or the machine's own value
     /// overrides it.
     package static let policySettingIgnored = Self("policy-setting-ignored", .node, .problem, .note)
-    /// A warning from a node of an earlier release, which has no codes.
-    package static let nodeWarning = Self("node-warning", .node, .problem)
     /// The lease names, the changes of lease voters or the member table are 75% used. It is a
     /// problem from 95%.
     package static let capacityLow = Self("capacity-low", .node, .note, .problem)

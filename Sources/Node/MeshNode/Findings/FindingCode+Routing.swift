@@ -10,8 +10,6 @@ extension FindingCode {
     package static let ipv6Disabled = Self("ipv6-disabled", .interface, .problem, .note)
     /// The firewall drops forwarded traffic or that of pods, or has a rule that may do so.
     package static let forwardingBlocked = Self("forwarding-blocked", .interface, .problem, .note)
-    /// A finding about the host from a node of an earlier release, which has no codes.
-    package static let hostFinding = Self("host-finding", .interface, .problem, .note)
     /// The kernel lacks a [build option](docs/reference/kernels.md#build-options). It is a problem
     /// if a configured feature needs that option.
     package static let kernelFeatureMissing = Self(

@@ -48,12 +48,8 @@ package struct GuestAccess: Hashable, Sendable {
     package var networks: [IPPrefix]
     /// The members that serve DNS to guests, this member first.
     package var nameServers: [IPAddress]
-    /// Present members that run an earlier release and drop packets from guests.
-    package var unreached: [NodeID]
     /// Whether the member is an exit node.
     package var offersExit: Bool
-    /// Exit nodes of earlier releases, which forward to the Internet for all their guests.
-    package var openExits: [NodeID]
 }
 
 /// Guest requests from the API.
@@ -113,14 +109,7 @@ extension Guests {
             }.map(\.element),
             networks: networks(via: member, machines),
             nameServers: nameServers(via: member, machines),
-            unreached: machines.presentMembers.filter {
-                machines.facts(of: $0).release < .knowsGuests
-            },
-            offersExit: machines.facts(of: member).offeredExit != nil,
-            openExits: machines.members.keys.sorted().filter { other in
-                machines.facts(of: other).offeredExit != nil
-                    && machines.facts(of: other).release == .knowsGuests
-            })
+            offersExit: machines.facts(of: member).offeredExit != nil)
     }
 
     /// Returns a guest's allowed destinations via `member`: the mesh, and the subnets that the
@@ -136,9 +125,7 @@ extension Guests {
 
     /// A guest tries these in order, so DNS keeps working if the first one is down.
     private func nameServers(via member: NodeID, _ machines: MachineDirectory) -> [IPAddress] {
-        let others = machines.presentMembers.filter {
-            machines.facts(of: $0).release >= .knowsGuests
-        }
+        let others = machines.presentMembers.filter { machines.facts(of: $0).areKnown }
         let all = [member] + (others + [node]).filter { $0 != member }
         return all.prefix(Self.guestNameServerLimit).compactMap { server in
             server == node

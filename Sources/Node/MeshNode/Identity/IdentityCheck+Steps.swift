@@ -44,35 +44,18 @@ extension IdentityCheck {
         _ event: CloneEvent, as node: NodeID, _ paths: PathFinder, _ context: inout StepContext
     ) {
         switch event {
-        case .cannotConcede(let clone) where phase != .checking:
-            let isNew = unresolvedClone == nil
-            unresolvedClone = clone
-            if isNew, let problem = problem(paths) { context.log(.error, problem.message) }
-        case .outranked(let clone), .cannotConcede(let clone):
+        case .outranked(let clone):
             phase = .conceded(to: clone)
             context.log(
                 .warning,
                 "\(describe(clone, paths)) already runs with this machine's identity "
                     + "\(node.short); this machine is a copy and restarts with a new identity")
         case .conceded(let clone):
-            unresolvedClone = nil
             context.log(
                 .notice,
                 "\(describe(clone, paths)) started from a copy of this machine's state; "
                     + "this machine keeps its identity, and the copy gets a new one")
         case .memberCopyConceded: break
-        }
-    }
-
-    func problem(_ paths: PathFinder) -> Diagnostic? {
-        unresolvedClone.map { clone in
-            // The copy has this machine's ID, and usually its hostname.
-            let copy = Remedy.Machine(nil, name: "\(paths.remote(of: clone.address).ip)")
-            return Diagnostic(
-                .duplicateIdentity,
-                "\(describe(clone, paths)) runs an earlier release with a copy of this machine's "
-                    + "identity",
-                remedy: Remedy(.upgrade([copy])).then(.restartNode(on: .machine(copy))))
         }
     }
 

@@ -30,8 +30,6 @@ struct IdentityCheck: Hashable, Sendable {
     var networkSince: BootInstant?
     /// Nothing suggests a copy: hardware and address are those of the previous run.
     var isOrdinaryStart = false
-    /// A clone of an earlier release is running, which neither node can resolve.
-    var unresolvedClone: Clone?
     private let startedAt: BootInstant
     private let hasClusterData: Bool
     private let isMovedFounder: Bool

@@ -24,10 +24,6 @@ package struct Member: Sendable {
     package var reassemblesFragments = false
     /// Whether the member copies ECN marks from outer datagrams to inner packets.
     var propagatesECN = false
-    /// Whether the member's hello advertises support for pod routes.
-    var routesPods = false
-    /// Whether the member requests the ledger owners that this node lists.
-    var pullsOwners = false
 
     // Tunnel state
     /// The destination of datagrams to the member.
@@ -88,8 +84,6 @@ package struct Member: Sendable {
     func wasSentPacket(within age: Duration, at now: BootInstant) -> Bool {
         [packetQueuedAt, activity?.packetSent].contains { $0.map { now - $0 < age } == true }
     }
-
-    var supportsPodRoutes: Bool { routesPods || facts.podNetworks != nil }
 
     /// Whether the member is alive or suspect.
     var isPresent: Bool { state == .alive || state == .suspect }
@@ -173,12 +167,8 @@ struct Traffic: Equatable, Sendable {
 }
 
 extension Member {
-    /// Whether the member is known to run a release before `release`.
-    ///
-    /// Its release is unknown until its ledger entries arrive. They never do if it rejects this node.
-    package func predates(_ release: ProtocolRelease) -> Bool {
-        record != nil && facts.release < release
-    }
+    /// Whether the member's facts state a release that this one does not support.
+    package var isOutdated: Bool { facts.release != .unnumbered && !facts.areKnown }
 }
 
 extension [NodeID: Member] {
@@ -189,13 +179,10 @@ extension [NodeID: Member] {
         return owner.isPresent || now - owner.lastPresent <= lifetime
     }
 
-    /// Whether every member that may read this node's entries supports `release`.
-    ///
-    /// Absent members do not count, so the result can revert to `false` when one returns. Check
-    /// before each write, and use the older format if it is `false`.
-    package func allSupport(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
+    /// Whether the facts of every member that may be present have arrived.
+    func areFactsComplete(at now: BootInstant) -> Bool {
         values.allSatisfy { member in
-            if member.facts.release >= release { return true }
+            if member.facts.areKnown { return true }
             return switch member.state {
             case .alive, .suspect: false
             case .dead, .left: true

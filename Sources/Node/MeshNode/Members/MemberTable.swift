@@ -49,9 +49,9 @@ final class MemberChange: Sendable {
 
     var hasReturned: Bool { after?.state == .alive && before?.state != .alive }
 
-    /// Whether the member may have restarted with another admin log. Earlier releases have none.
+    /// Whether the member may have restarted with another admin log.
     var mayHaveAnotherLog: Bool {
-        guard let after, after.facts.release >= .hasAdminLog else { return false }
+        guard let after, after.facts.areKnown else { return false }
         return hasReturned || after.sending != nil && after.sending != before?.sending
             || after.facts[.release] != before?.facts[.release]
     }

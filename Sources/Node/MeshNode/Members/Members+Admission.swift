@@ -117,13 +117,6 @@ extension Members {
 
     // MARK: - Ephemeral members
 
-    /// Whether a permanent member is present that runs a release without the admin log.
-    var hasMemberWithoutAdminLog: Bool {
-        known.all.contains { machine, member in
-            member.isPresent && member.facts.release < .hasAdminLog && !ephemeral.contains(machine)
-        }
-    }
-
     /// Records what a member has declared, in its signed facts or its signed introduction.
     mutating func setEphemeral(_ isEphemeral: Bool, _ member: NodeID, _ context: inout StepContext)
     {

@@ -302,11 +302,8 @@ extension Members {
         if known[member]?.facts.release == .unnumbered {
             setEphemeral(capabilities & Members.isEphemeral != 0, member, &context)
         }
-        let pulls = capabilities & Members.pullsMissingState != 0
-        known[member]?.pullsOwners = pulls
-        swim.setReadsSummaries(pulls, for: member)
+        swim.noteIntroduction(of: member)
         known[member]?.propagatesECN = capabilities & Members.propagatesECN != 0
-        known[member]?.routesPods = capabilities & Members.routesPods != 0
         let joins = capabilities & Members.reassemblesFragments != 0
         guard known[member]?.reassemblesFragments != joins else { return }
         known[member]?.reassemblesFragments = joins
@@ -318,13 +315,7 @@ extension Members {
     static let reassemblesFragments: UInt32 = 1
     /// The capability bit of a node that propagates ECN marks to inner packets (RFC 6040).
     static let propagatesECN: UInt32 = 16
-    /// The capability bit of a node that supports pod routes. Its facts also report this, but the
-    /// bootstrap may be decided before they arrive.
-    static let routesPods: UInt32 = 32
     /// The capability bit of an ephemeral node. Its facts also report this, but it may stop before
     /// they arrive.
     static let isEphemeral: UInt32 = 1 << 12
-    /// The capability bit of a node that reads SWIM summaries, and requests the ledger owners that a
-    /// peer lists.
-    static let pullsMissingState: UInt32 = 1 << 14
 }

@@ -46,10 +46,10 @@ struct Metering: Sendable {
                 current.local.insert(id)
             }
             guard runsDatastore else { continue }
-            // An earlier release may run a datastore without publishing its role.
+            // A member may run a datastore until its facts show otherwise.
             let isInCluster =
                 coordinator.siteFact(of: id).map { $0.preference != .none && !$0.hasLeftCluster }
-                ?? (member.facts.release < .closesLAN)
+                ?? !member.facts.areKnown
             if isInCluster { current.cluster.insert(id) }
         }
         if current != links { links = current }
@@ -81,15 +81,14 @@ struct Metering: Sendable {
         return true
     }
 
-    /// The bootstrap needs its own sessions, and a cluster machine with an earlier release would stop
-    /// monitoring a node that has a home relay.
+    /// The bootstrap needs its own sessions, and so does a cluster machine until its facts have arrived.
     private func usesHomeRelay(
         in known: MemberTable, _ settings: NodeSettings, _ election: ElectionState
     ) -> Bool {
         guard settings.isMetered, settings.runsDatastore else { return settings.isMetered }
         return election.isProven
             && links.cluster.compactMap { known[$0] }.allSatisfy {
-                !$0.isPresent || $0.facts.release >= .monitorsMeteredClusters
+                !$0.isPresent || $0.facts.areKnown
             }
     }
 

@@ -211,10 +211,12 @@ struct Reachability {
 }
 
 extension NodeSettings {
+    /// Bits 5, 6, 14, 15 and 16, which a member with 0.6.0 tests.
+    private static let generalCapabilities: UInt32 = 1 << 5 | 1 << 6 | 1 << 14 | 1 << 15 | 1 << 16
+
     fileprivate var capabilities: UInt32 {
-        Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
-            | Members.pullsMissingState | Cluster.namesVoters | PathCapability.sendsClaims
-            | PathCapability.leavesFilteredPaths | PathCapability.checksNATKeepalives
+        Self.generalCapabilities | Members.reassemblesFragments | Members.propagatesECN
+            | Cluster.namesVoters
             | (relayBudget == .off ? 0 : PathCapability.relays)
             | (isMetered ? PathCapability.isMetered : 0)
             | (portGuessing == .on ? PathCapability.guessesPorts : 0)

@@ -74,9 +74,7 @@ extension StaleState {
             if old.facts.lacksIPv6 != new.facts.lacksIPv6 { insert(.memberScan) }
             if old.facts.podNetworks != new.facts.podNetworks { insert(.memberScan, .forwarding) }
         }
-        if old.record != new.record || old.supportsPodRoutes != new.supportsPodRoutes {
-            insert(.memberScan)
-        }
+        if old.record != new.record { insert(.memberScan) }
         if old.hardware != new.hardware || old.record?.hostname != new.record?.hostname {
             insert(.memberScan, .routes)
         }

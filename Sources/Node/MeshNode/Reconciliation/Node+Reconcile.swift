@@ -57,7 +57,7 @@ extension Node {
         if member.isPresent { reachability.paths.setAbsent(false, id) }
         guard member.isConnected else { return }
         if !wasConnected || change.mayHaveAnotherLog { trust.connect(id, &context) }
-        if !wasConnected { records.connected(id, pullsOwners: member.pullsOwners, &context) }
+        if !wasConnected { records.connected(id, &context) }
     }
 
     private mutating func memberAdmitted(_ certificate: MembershipCertificate) {
@@ -93,7 +93,7 @@ extension Node {
         derivedAt[state.rawValue] = context.now
         switch state {
         case .guests: reloadGuests()
-        case .guestRemovals: records.recordGuestRemovals(guests.book, among: members, &context)
+        case .guestRemovals: records.recordGuestRemovals(guests.book, &context)
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
                 cluster.stepFounding(.addressable(isAddressable), &context)
@@ -173,7 +173,7 @@ extension Node {
         if member.isReplicationPaused {
             records.ledger.peerDisconnected(id)
         } else {
-            records.connected(id, pullsOwners: member.pullsOwners, &context)
+            records.connected(id, &context)
         }
     }
 
@@ -203,7 +203,7 @@ extension Node {
             if member.cause == .ephemeral { trust.firstContacts.remove(member.id) }
         }
         guard records.ledger.hasForgottenOwners else { return }
-        records.setErasesForgotten(!membership.hasMemberWithoutAdminLog, &context)
+        records.eraseForgotten(&context)
     }
 
     mutating func updateFounders() {

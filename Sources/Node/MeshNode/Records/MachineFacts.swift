@@ -73,6 +73,9 @@ package struct MachineFacts: Hashable, Sendable {
         set { values[tag.rawValue] = newValue }
     }
 
+    /// Whether the facts have arrived. Stored ones may be from before an upgrade, and then do not count.
+    package var areKnown: Bool { release >= .oldestSupported }
+
     /// The machine's protocol version; ``ProtocolRelease/unnumbered`` if it publishes none.
     package var release: ProtocolRelease {
         get {
@@ -144,46 +147,12 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
         self.rawValue = rawValue
     }
 
-    /// Rejects records with unknown fields.
+    /// No release is known: the machine's facts have not arrived, or it publishes none.
     package static let unnumbered = ProtocolRelease(rawValue: 0)
-    /// Skips unknown fields and replicates them.
-    package static let skipsUnknown = ProtocolRelease(rawValue: 1)
-    /// Follows the founder to another IPv4 address range.
-    package static let movesAddresses = ProtocolRelease(rawValue: 2)
-    /// Sends to guests through the member that serves them.
-    package static let knowsGuests = ProtocolRelease(rawValue: 3)
-    /// Restricts where guests may send, and reads lists of removed guests.
-    package static let confinesGuests = ProtocolRelease(rawValue: 4)
-    /// Replicates and enforces the admin log.
-    package static let hasAdminLog = ProtocolRelease(rawValue: 5)
-    /// Filters packets and restricts roles according to the access policy.
-    package static let enforcesAccessPolicy = ProtocolRelease(rawValue: 6)
-    /// Closes the cluster's ports, reads assigned groups, and has the admin log's reserve.
-    package static let closesLAN = ProtocolRelease(rawValue: 7)
-    /// Follows the founders and lease voters that the owner key appoints, and serves backups.
-    package static let followsAppointments = ProtocolRelease(rawValue: 8)
-    /// Objects to an order that does not list its running cluster, lets an appointed founder be a
-    /// server under any policy, and accepts an admission in a hello.
-    package static let protectsRunningCluster = ProtocolRelease(rawValue: 9)
-    /// As a server, publishes the history of its data, and keeps data that no command has listed.
-    package static let keepsHistories = ProtocolRelease(rawValue: 10)
-
-    /// Serves API calls of other nodes, and routes Kubernetes Services.
-    package static let servesCalls = closesLAN
-    /// Discards the entries of the admin log that a checkpoint retires.
-    package static let readsCheckpoints = followsAppointments
-    /// Neither searches for a visitor nor reports it as missing.
-    package static let knowsVisitors = protectsRunningCluster
-    /// Stays connected to a machine of its LAN or its cluster that has a home relay.
-    package static let monitorsMeteredClusters = protectsRunningCluster
-    /// Follows the number of servers in the admin log.
-    package static let followsServerCount = keepsHistories
-
+    /// The release of 0.6.0. Nodes cannot rely on a member with an earlier one.
+    package static let oldestSupported = ProtocolRelease(rawValue: 10)
     /// The version of this build.
-    package static let current = keepsHistories
-
-    /// Whether a server replaces the Service lists of all other servers, as only 0.3.0 does.
-    var overwritesServiceLists: Bool { self == .closesLAN }
+    package static let current = ProtocolRelease(rawValue: 10)
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

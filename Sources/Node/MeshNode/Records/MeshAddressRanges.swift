@@ -108,7 +108,7 @@ package struct MeshAddressRanges: Sendable {
     /// - Parameters:
     ///   - own: the mask of candidates that this machine cannot use.
     ///   - others: the mask of candidates that other machines cannot use.
-    ///   - canMove: whether all machines support switching to another range.
+    ///   - canMove: whether the other machines have reported the ranges that they cannot use.
     /// - Returns: `nil` if this machine cannot use any range.
     package func choice(own: UInt8, others: UInt8, canMove: Bool) -> Int? {
         let isFree = { (index: Int, bits: UInt8) in bits & 1 << UInt8(index) == 0 }

@@ -84,7 +84,7 @@ extension Records {
         }
         return plans.choice(
             own: unusablePlans, others: others,
-            canMove: mesh.members.allSupport(.movesAddresses, at: now.boot))
+            canMove: mesh.members.areFactsComplete(at: now.boot))
     }
 
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
@@ -162,13 +162,8 @@ extension Records {
             let command = token.creationCommand(nodes: nodes, keepsRange: false)
             return Remedy(.manual("create a new mesh by running `\(command)` on this machine"))
         }
-        let hostnames = hostnames(among: mesh.members)
-        let earlier = mesh.members.filter { $1.isPresent && $1.facts.release < .movesAddresses }
-            .keys.sorted().map { Remedy.Machine($0, name: hostnames[$0] ?? $0.short) }
-        return earlier.isEmpty
-            ? Remedy(
-                .manual("start the other machines, so that the founder can select another range"))
-            : Remedy(.upgrade(earlier), "if the mesh should switch to another range")
+        return Remedy(
+            .manual("start the other machines, so that the founder can select another range"))
     }
 }
 

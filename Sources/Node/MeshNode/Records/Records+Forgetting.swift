@@ -55,13 +55,13 @@ extension Records {
         context.emit(.entry(entry))
     }
 
-    mutating func setErasesForgotten(_ erases: Bool, _ context: inout StepContext) {
+    mutating func eraseForgotten(_ context: inout StepContext) {
         let guestEntries =
-            hidden.values.contains(.ephemeral) && erases
+            hidden.values.contains(.ephemeral)
             ? ledger.entries(bucket: GuestEntry.bucket) : []
         removalsBeforeRevocation.formUnion(GuestTable.removals(in: guestEntries))
         var results: [LedgerAction] = []
-        ledger.setErasesForgotten(erases, into: &results)
+        ledger.eraseForgotten(into: &results)
         apply(results, &context)
     }
 

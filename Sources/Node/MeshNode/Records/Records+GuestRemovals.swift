@@ -14,8 +14,6 @@ extension Records {
     private static let keptRemovals = 16
     /// More than the guests of a mesh. The list takes 2 KiB of one entry.
     private static let inheritedRemovalLimit = 256
-    /// Entries that stay free for the datastore and for users.
-    private static let spareEntries = 8
 
     /// Writes the entries that remove a guest.
     mutating func removeGuest(
@@ -31,7 +29,7 @@ extension Records {
 
     /// Performs steps 2 and 3. Does nothing when the ledger already has what they would write.
     mutating func recordGuestRemovals(
-        _ book: GuestTable, among members: [NodeID: Member], _ context: inout StepContext
+        _ book: GuestTable, _ context: inout StepContext
     ) {
         guard !book.removed.isEmpty else { return }
         let pending = book.hosts.keys.filter(book.isRemoved).sorted()
@@ -47,7 +45,6 @@ extension Records {
         let recorded = GuestTable.removals(in: entries)
         inheritRemovals(
             addedByOthers.map(GuestEntry.handle).filter { !recorded.contains($0) }, book, &context)
-        repeatRemovalsForOlderMembers(addedByOthers, in: entries, book, members, &context)
     }
 
     private mutating func inheritRemovals(
@@ -63,28 +60,6 @@ extension Records {
         publish(
             bucket: GuestEntry.bucket, key: GuestEntry.removedKey,
             value: GuestEntry.encode(removed: Array(done) + Array(pending)), &context)
-    }
-
-    /// Older releases read no lists, so they need a removal under each guest's key. Each takes one of this
-    /// member's entries, so it writes only a few and leaves room for other entries.
-    private mutating func repeatRemovalsForOlderMembers(
-        _ keys: [StaticPublicKey], in entries: [LedgerEntry], _ book: GuestTable,
-        _ members: [NodeID: Member], _ context: inout StepContext
-    ) {
-        let missing = Set(keys).subtracting(entries.compactMap(\.removedGuest))
-        guard !missing.isEmpty,
-            members.values.contains(where: { $0.facts.release == .knowsGuests })
-        else { return }
-        deleteOldRemovals(book, &context)
-        let written = entries.count {
-            $0.owner == node && $0.removedGuest.map(keys.contains) == true
-        }
-        let used = ledger.allEntries.count { $0.owner == node && !$0.isTombstone }
-        let room = min(
-            Self.keptRemovals - written, LedgerLimits.entriesPerOwner - Self.spareEntries - used)
-        for key in missing.sorted().prefix(max(0, room)) {
-            try? putRemoval(of: key, &context)
-        }
     }
 
     private mutating func putRemoval(

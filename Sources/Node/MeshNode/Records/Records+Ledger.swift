@@ -61,11 +61,11 @@ extension Records {
     }
 
     /// Starts syncing the ledger with a newly connected member.
-    mutating func connected(_ peer: NodeID, pullsOwners: Bool, _ context: inout StepContext) {
+    mutating func connected(_ peer: NodeID, _ context: inout StepContext) {
         beginAddressProbation(at: context.now.boot)
         var results: [LedgerAction] = []
         ledger.peerConnected(
-            peer, pullsOwners: pullsOwners, at: context.now.boot, random: &context.random,
+            peer, at: context.now.boot, random: &context.random,
             into: &results)
         apply(results, &context)
     }

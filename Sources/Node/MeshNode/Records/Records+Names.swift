@@ -196,8 +196,7 @@ extension Records {
                     id: id, staticKey: member.certificate.staticKey, ipv4: member.address?.ipv4,
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
                     dnsLabel: names[id], isAlive: member.mayBePresent,
-                    isObserved: member.state != .unknown, mayServe: mayServe(member.certificate),
-                    routesPods: member.supportsPodRoutes)
+                    isObserved: member.state != .unknown, mayServe: mayServe(member.certificate))
             }
         }
         peers.append(

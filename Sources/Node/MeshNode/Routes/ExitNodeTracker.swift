@@ -13,8 +13,6 @@ package enum ExitState: Hashable, Sendable {
     /// No known member has this name yet.
     case unknown
     case itself
-    /// It runs a release without exit node support.
-    case outdated
     case notOffered
     /// The access policy does not allow it to be an exit node.
     case denied
@@ -34,7 +32,6 @@ package enum ExitState: Hashable, Sendable {
         switch self {
         case .unknown: "no member of the mesh is named \(name)"
         case .itself: "\(name) is this machine"
-        case .outdated: "\(name) runs a release without exit node support"
         case .notOffered: "\(name) is not an exit node"
         case .denied: "the access policy does not allow \(name) to be an exit node"
         case .cutOff: "\(name) cannot forward to the Internet"
@@ -49,7 +46,6 @@ package enum ExitState: Hashable, Sendable {
         let remedy: Remedy =
             switch self {
             case .unknown, .itself, .carrying: Remedy()
-            case .outdated: Remedy(.upgrade([machine]))
             case .notOffered:
                 Remedy(.set("offer-exit", on: .machine(machine)))
             case .denied: Remedy(.addToAccessPolicy(machine, list: "exits"))

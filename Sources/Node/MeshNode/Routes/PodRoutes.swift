@@ -35,8 +35,6 @@ package struct LocalPods: Hashable, Sendable {
 struct PodRoutes: Sendable {
     private(set) var local = LocalPods()
     private var networks: [IPAddress: [IPPrefix]] = [:]
-    /// Machines that were denied cluster membership because they do not support pod routes.
-    var outdated: Set<NodeID> = []
 
     init(_ local: LocalPods) { update(local) }
 

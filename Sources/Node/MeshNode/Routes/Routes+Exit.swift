@@ -27,7 +27,7 @@ extension Routes {
         guard machine != machines.id else { return .itself }
         guard let member = machines.members[machine], member.isPresent else { return .unreached }
         guard let families = member.facts.offeredExit else {
-            return member.facts.release == .unnumbered ? .outdated : .notOffered
+            return member.facts.areKnown ? .notOffered : .unreached
         }
         guard machines.mayBeExit(machine) else { return .denied }
         return families.isEmpty ? .cutOff : .carrying(families)

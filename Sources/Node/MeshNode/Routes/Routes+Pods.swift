@@ -4,18 +4,6 @@ import NetAddress
 
 /// Routes the pod traffic of a Kubernetes cluster on the mesh.
 extension Routes {
-    /// Logs once that a machine must be upgraded to join the cluster. Its own release cannot report
-    /// that.
-    mutating func warnOutdatedJoiner(
-        _ joiner: NodeID, _ machines: MachineDirectory, _ context: inout StepContext
-    ) {
-        guard pods.outdated.insert(joiner).inserted else { return }
-        context.log(
-            .warning,
-            "\(machines.label(of: joiner)) cannot join the cluster: its release of "
-                + "edgevpn-swift does not support pod routes; upgrade that node")
-    }
-
     /// Returns the member's pod CIDRs that are routed through its tunnel without encapsulation.
     func podNetworks(of member: Member, _ machines: MachineDirectory) -> [IPPrefix] {
         guard !pods.local.routes.isEmpty, let claimed = member.facts.podNetworks,

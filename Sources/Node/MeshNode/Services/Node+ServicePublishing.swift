@@ -8,16 +8,9 @@ extension Node {
     private static let scopeKey: String = ServiceShard.keyPrefix + "scope"
 
     /// What a ready server plans its Services with; `nil` on any other machine.
-    ///
-    /// It is also `nil` while a server of 0.3.0 is ready, which would replace every other list.
     package var serviceEnvironment: ServicePlan.Environment? {
-        let (machines, ready) = (machines, cluster.coordinator.readyServers)
-        guard ready.contains(id), cluster.hold == nil,
-            !ready.contains(where: {
-                members[$0]?.isPresent == true
-                    && machines.facts(of: $0).release.overwritesServiceLists
-            })
-        else { return nil }
+        let machines = machines
+        guard cluster.coordinator.readyServers.contains(id), cluster.hold == nil else { return nil }
         let view = cluster.coordinator.view
         var environment = ServicePlan.Environment(
             zone: configuration.zone, range: machines.ipv4Range)

@@ -41,9 +41,8 @@ extension MeshService {
             }
     }
 
-    /// Release 0.3.0 publishes at most 16 ports and no NodePorts, and no release lists SCTP ports.
+    /// The list has a limit, and no SCTP ports.
     fileprivate var mayHaveOtherPorts: Bool {
         ports.isEmpty || ports.count >= Self.listLimit
-            || ports.count == 16 && ports.allSatisfy { $0.nodePort == 0 }
     }
 }

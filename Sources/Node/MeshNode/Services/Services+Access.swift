@@ -46,7 +46,7 @@ extension Services {
 extension Node {
     /// The ports whose NodePorts a cluster machine closes outside the mesh.
     package var portsWithClosedNodePorts: [MeshService.Port] {
-        let closesAll = access.evaluator != nil || cluster.coordinator.closesNodePortsByDefault
+        let closesAll = access.evaluator != nil || cluster.coordinator.closesPortsByDefault
         // A member that takes a Service's address makes it unusable, which must not open its ports.
         return services.published.flatMap { $0.closedNodePorts(byDefault: closesAll) }
     }

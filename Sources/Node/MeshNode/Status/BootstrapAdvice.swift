@@ -366,8 +366,7 @@ struct BootstrapAdvice {
 
     private func role(of id: NodeID) -> RolePreference {
         if id == node.id { return node.settings.runsDatastore ? node.settings.clusterRole : .none }
-        // Releases before 0.3.0 do not publish their role.
-        let isUnknown = node.machines.facts(of: id).release < .closesLAN
+        let isUnknown = !node.machines.facts(of: id).areKnown
         return node.cluster.coordinator.siteFact(of: id)?.preference ?? (isUnknown ? .auto : .none)
     }
 

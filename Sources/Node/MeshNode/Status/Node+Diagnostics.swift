@@ -18,7 +18,6 @@ extension Node {
             isJoining ? joins.problem(at: context.now.boot) : nil,
             ownerConflict,
             access.problem,
-            identityCheck.problem(reachability.paths),
             records.addressProblem(mesh),
             records.addressChangeProblem(mesh, at: context.now.boot),
             HostnameConflicts(machines).ownFinding(mayBeGone: mayBeGone) {

@@ -132,7 +132,7 @@ extension Joins {
     private func isSynchronized(
         _ log: AdminLogInstance, _ members: [NodeID: Member], at now: BootInstant
     ) -> Bool {
-        let peers = members.filter { $1.isConnected && $1.facts.release >= .hasAdminLog }.keys
+        let peers = members.filter { $1.isConnected && $1.facts.areKnown }.keys
         guard peers.isEmpty else { return peers.allSatisfy(log.isSynchronized) }
         return members.isEmpty || now - startedAt >= Self.synchronizationTimeout
     }

@@ -6,13 +6,6 @@ extension Node {
     /// After a start, ephemeral members have this long to reappear.
     private static let rediscoveryTime: Duration = .seconds(120)
 
-    /// The members that store the log but cannot read a checkpoint. They would keep offering the
-    /// retired entries, and grant retired uses again.
-    package var checkpointBlockers: [NodeID] {
-        members.filter { (.hasAdminLog ..< .readsCheckpoints).contains($1.facts.release) }.keys
-            .sorted()
-    }
-
     package var checkpointScope: CheckpointScope {
         let all = trustReport.members
         let hasSettled = context.now.boot - joins.startedAt >= Self.rediscoveryTime
@@ -27,36 +20,17 @@ extension Node {
 
     var historyFindings: [Diagnostic] {
         let log = adminLog.state
-        guard !log.entries.isEmpty else { return [] }
-        let blockers = checkpointBlockers.map {
-            Remedy.Machine($0, name: hostnames[$0] ?? $0.short)
-        }
-        let names = blockers.names(joinedBy: "and")
-        var findings: [Diagnostic] = []
-        if log.hasCheckpoint, !blockers.isEmpty {
-            findings.append(
-                Diagnostic(
-                    .membersOutdated, .note,
-                    "these members run a release that cannot read the admin log's checkpoints, so they "
-                        + "may be unable to sponsor a join or confirm a change: \(names)",
-                    remedy: Remedy(.upgrade(blockers))))
-        }
-        guard let (key, savings) = largestSavings, savings >= AdminLimits.overdueSavings else {
-            return findings
-        }
+        guard !log.entries.isEmpty, let (key, savings) = largestSavings,
+            savings >= AdminLimits.overdueSavings
+        else { return [] }
         let command = Remedy.Action.admin(.checkpoint)
         let condition =
             "if you have " + (key == log.owner ? "the owner key" : "admin key \(key.short)")
-        let remedy =
-            blockers.isEmpty
-            ? Remedy(command, condition)
-            : Remedy(.upgrade(blockers), condition).then(command)
-                .or(.manual("`forget` those that are gone")).then(command)
-        return findings + [
+        return [
             Diagnostic(
                 .adminLogHistory,
                 "the admin log has about \(savings / 1_024) KiB of history, which every new machine "
-                    + "must download", remedy: remedy)
+                    + "must download", remedy: Remedy(command, condition))
         ]
     }
 

@@ -11,10 +11,8 @@ extension Node {
         let conflicts = log.ownerConflicts(at: context.now.boot).filter { peer, conflict in
             guard let member = members[peer], member.state == .alive else { return false }
             // These also keep two logs apart, and have findings of their own.
-            let required: ProtocolRelease =
-                log.state.hasCheckpoint ? .readsCheckpoints : .hasAdminLog
             return conflict != .ignoresOwner
-                || member.facts.release >= required && !log.alarms.contains(where: \.isAboutSpace)
+                || member.facts.areKnown && !log.alarms.contains(where: \.isAboutSpace)
         }
         // The most common conflict comes first, so that one member cannot hide that of the others.
         let groups = Dictionary(grouping: conflicts.keys.sorted()) { conflicts[$0] }

@@ -37,7 +37,7 @@ extension Trust {
                 credential: rules.credential(of: delegation)
                     ?? .invitation(issuer: delegation.issuer),
                 firstContact: firstContacts[node] ?? now, release: facts.release,
-                confirmedDigest: facts.release >= .hasAdminLog
+                confirmedDigest: facts.areKnown
                     ? confirmed?.digest ?? emptyDigest : nil,
                 holdsSecret: secretHash != nil && confirmed?.secretHash == secretHash)
         }

@@ -45,20 +45,13 @@ package enum RunDirectory {
 extension Journal {
     static let sysctlPrefix: String = "routes."
 
-    /// Release 519bd9b wrote the second file, for the sysctls of an exit node's user.
-    private static func sysctlFiles(_ interface: String) -> [String] {
-        [
-            RunDirectory.file(sysctlPrefix + interface),
-            RunDirectory.file(exitClaim(interface)) + ".settings",
-        ]
-    }
-
     /// Reads the journal: a line `NAME ORIGINAL APPLIED` for each sysctl, and an empty file for each
     /// claim.
     init(of intent: HostIntent) {
         self.init()
-        let lines = Self.sysctlFiles(intent.interface).compactMap { SystemFile.text($0) }
-            .flatMap { $0.split(separator: "\n") }
+        let lines =
+            SystemFile.text(RunDirectory.file(Self.sysctlPrefix + intent.interface))?.split(
+                separator: "\n") ?? []
         for words in lines.map({ $0.split(separator: " ").map(String.init) }) where words.count == 3
         {
             sysctls.append(Entry(name: words[0], original: words[1], applied: words[2]))
@@ -70,7 +63,9 @@ extension Journal {
 
     func saveSysctls(of interface: String) throws(SystemCallError) {
         let text = sysctls.map { "\($0.name) \($0.original) \($0.applied)\n" }.joined()
-        if !text.isEmpty { try RunDirectory.write(text, to: Self.sysctlPrefix + interface) }
-        for file in Self.sysctlFiles(interface).dropFirst(text.isEmpty ? 0 : 1) { unlink(file) }
+        guard text.isEmpty else {
+            return try RunDirectory.write(text, to: Self.sysctlPrefix + interface)
+        }
+        unlink(RunDirectory.file(Self.sysctlPrefix + interface))
     }
 }

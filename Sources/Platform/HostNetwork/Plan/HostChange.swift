@@ -112,11 +112,7 @@ extension DesiredState {
                 route.table == PolicyRouting.exitTable
                 ? ownsExitTable
                 : route.table == pinned || route.origin == .node && route.uses(topology.mesh)
-            // Earlier releases left these on kernels without policy routing.
-            let isMisplaced =
-                route.table == KernelRoute.mainTable && route.origin == .node
-                && [.throw, .unreachable].contains(route.kind)
-            return (isOwn || isMisplaced) && !wanted.contains(route.effect)
+            return isOwn && !wanted.contains(route.effect)
         }
         let presentRules = Set(host.rules.map(\.effect))
         let staleRules = host.rules.filter {

@@ -69,7 +69,6 @@ extension MeshView {
             print.mix(livenessPeriods[id]?.until)
             print.mix(peer.mayServe)
             for role in peer.deniedRoles.map(\.rawValue).sorted() { print.mix(UInt64(role)) }
-            // Not `routesPods`: bootstrap logs do not record it, so a replay would differ.
         }
         for node in revoked.sorted() { print.mix(node) }
         for node in forgotten.sorted() { print.mix(node) }

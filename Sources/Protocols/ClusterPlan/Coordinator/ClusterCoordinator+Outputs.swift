@@ -33,8 +33,10 @@ extension ClusterCoordinator {
     }
 
     /// See ``GenesisFacts/closesPorts``.
-    package var closesPortsByDefault: Bool { mesh.founding.facts.closesPorts }
-    package var closesNodePortsByDefault: Bool { mesh.founding.facts.closesNodePorts }
+    package var closesPortsByDefault: Bool {
+        let founding = mesh.founding
+        return founding.facts.closesPorts ?? (founding.caHash != nil && !founding.facts.opensPorts)
+    }
 
     /// See ``RaftPortGate``.
     package var isRaftPortClosed: Bool { isParticipating && raftPort.isClosed }

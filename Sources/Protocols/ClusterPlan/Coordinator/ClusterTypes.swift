@@ -66,15 +66,13 @@ package struct ClusterPeer: Hashable, Sendable {
     package var mayServe: Bool
     /// The roles that the access policy does not allow it.
     package var deniedRoles: Set<DatastoreRole> = []
-    /// Whether its release accepts unencapsulated pod traffic.
-    package var routesPods: Bool
     /// The nodes that it replaces, because it runs on their hardware or an admin has decided so.
     package var predecessors: Set<NodeID> = []
 
     package init(
         id: NodeID, staticKey: StaticPublicKey, ipv4: IPAddress?, ipv6: IPAddress,
         hostname: String, dnsLabel: String? = nil, isAlive: Bool, isObserved: Bool = true,
-        mayServe: Bool = true, routesPods: Bool = true
+        mayServe: Bool = true
     ) {
         self.id = id
         self.staticKey = staticKey
@@ -85,7 +83,6 @@ package struct ClusterPeer: Hashable, Sendable {
         self.isAlive = isAlive
         self.isObserved = isObserved
         self.mayServe = mayServe
-        self.routesPods = routesPods
     }
 
     var isPresent: Bool { isAlive && isObserved }

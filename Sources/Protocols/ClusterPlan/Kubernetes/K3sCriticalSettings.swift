@@ -31,7 +31,7 @@ extension K3sPlan {
     /// Returns the settings that a founder certifies: the operator's, plus a default flannel
     /// backend.
     ///
-    /// - Parameter routesPods: whether every node supports pod routes.
+    /// - Parameter routesPods: whether the default is `host-gw`, or that of K3s.
     package static func foundingSettings(in config: K3sConfig, routesPods: Bool) -> [String] {
         // `host-gw` fails to start with an address other than its interface's.
         let usesRoutes = routesPods && !config.isOn("flannel-external-ip")

@@ -10,9 +10,6 @@ package enum K3sPlan {
     /// The file in `config.yaml.d` that this daemon manages. All others belong to the operator.
     package static let dropInName = "90-edgevpn.yaml"
 
-    /// The flannel backend that routes to each machine's pods through that machine's address.
-    package static let routingBackend = "flannel-backend: host-gw"
-
     /// The inputs to the managed configuration file.
     package struct DropIn: Hashable, Sendable {
         package var role: DatastoreRole

@@ -19,12 +19,11 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
     package var servers: Int?
     /// An index into the address ranges that the mesh may use.
     package var addressPlan: Int?
-    /// `false` for a cluster that a release before 0.3.0 bootstrapped.
-    package var closesPorts: Bool = false
+    /// Whether the cluster's ports and NodePorts are closed to the LAN by default; `nil` if the outcome
+    /// does not say, as before 0.4.0 and after an adoption by 0.6.0.
+    package var closesPorts: Bool?
     /// Whether a K3s with the cluster's CA that no node manages yet is taken over.
     package var isAdopted: Bool = false
-    /// `false` for a cluster that was adopted, or that a release before 0.4.0 bootstrapped.
-    package var closesNodePorts: Bool = false
 
     private static let settingsTag: UInt8 = 1
     private static let serversTag: UInt8 = 2
@@ -32,17 +31,15 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
     private static let closedPortsTag: UInt8 = 4
     private static let adoptedTag: UInt8 = 5
     private static let closedNodePortsTag: UInt8 = 6
+    private static let openPortsTag: UInt8 = 7
 
     package init(settings: Bytes32? = nil, servers: Int? = nil) {
         self.settings = settings
         self.servers = servers
     }
 
-    /// Sets the defaults of a new cluster, or those of one whose clients may be on the LAN.
-    package mutating func setPorts(closed: Bool) {
-        closesPorts = closed
-        closesNodePorts = closed
-    }
+    /// The clients of an adopted cluster may be on the LAN.
+    package var opensPorts: Bool { closesPorts.map(!) ?? isAdopted }
 
     /// At most 46 bytes; the outcome has room for 64.
     package var encoded: [UInt8] {
@@ -59,7 +56,7 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
             writer.write(GenesisFacts.addressRangeTag)
             writer.write(short: [UInt8(clamping: addressPlan)])
         }
-        if closesPorts {
+        if closesPorts == true {
             writer.write(GenesisFacts.closedPortsTag)
             writer.write(short: [])
         }
@@ -67,8 +64,8 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
             writer.write(GenesisFacts.adoptedTag)
             writer.write(short: [])
         }
-        if closesNodePorts {
-            writer.write(GenesisFacts.closedNodePortsTag)
+        if let closesPorts {
+            writer.write(closesPorts ? GenesisFacts.closedNodePortsTag : GenesisFacts.openPortsTag)
             writer.write(short: [])
         }
         return writer.bytes
@@ -85,9 +82,9 @@ package struct GenesisFacts: Codable, Hashable, Sendable {
                 servers = Int(value[0])
             }
             if tag == GenesisFacts.addressRangeTag, value.count == 1 { addressPlan = Int(value[0]) }
-            if tag == GenesisFacts.closedPortsTag { closesPorts = true }
+            if tag == GenesisFacts.openPortsTag { closesPorts = false }
             if tag == GenesisFacts.adoptedTag { isAdopted = true }
-            if tag == GenesisFacts.closedNodePortsTag { closesNodePorts = true }
+            if tag == GenesisFacts.closedNodePortsTag { closesPorts = true }
         }
     }
 }

@@ -10,9 +10,6 @@ package struct HostIdentity: Codable, Hashable, Sendable {
     package var ipv4: IPAddress
     package var ipv6: IPAddress
     package var dnsName: String
-    /// Whether pod traffic can use mesh routes. For a joiner, its own release supports them; for a
-    /// founder, every node's release does.
-    package var routesPods = true
 
     package init(
         name: String, node: NodeID, ipv4: IPAddress, ipv6: IPAddress, dnsName: String
@@ -321,8 +318,6 @@ package enum JoinRejectionReason: UInt8, Error, Codable, Hashable, Sendable, Cas
     case badRequest = 3
     /// The joiner requests the server role, but was not made a voter with the admin key.
     case notNamed = 4
-    /// The cluster uses pod routes, which the joiner's release does not support.
-    case withoutPodRoutes = 5
     /// The access policy does not list the joiner for the role that it requests.
     case deniedByPolicy = 6
     /// An unknown reason from a later release. Never sent.
@@ -336,7 +331,6 @@ package enum JoinRejectionReason: UInt8, Error, Codable, Hashable, Sendable, Cas
         case .notNamed:
             "only voters can become servers in this mesh; run `edgevpn-swift token voter ID` with "
                 + "the admin key"
-        case .withoutPodRoutes: "this machine's release does not support pod routes; upgrade it"
         case .deniedByPolicy:
             "the access policy does not allow this machine's role; add one of its groups to "
                 + "cluster.servers or cluster.agents"

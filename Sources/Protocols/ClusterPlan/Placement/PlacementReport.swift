@@ -56,7 +56,7 @@ extension Roster {
 
     /// Selects the agent that fills a free server slot.
     func bestServer(among candidates: [NodeID], joining servers: [NodeID]) -> NodeID? {
-        // Earlier releases select the lowest ID, and all candidates must agree.
+        // All candidates must agree, also before they have received each other's sites.
         guard candidates.count > 1, candidates.allSatisfy({ siteFacts[$0] != nil }) else {
             return candidates.min()
         }

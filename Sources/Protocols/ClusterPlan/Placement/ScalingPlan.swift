@@ -48,15 +48,6 @@ extension Roster {
         return demotions(members.count - serverLimit).first.map(ScalingStep.change) ?? .done
     }
 
-    /// The machines that are servers or could become servers, and so must follow the number.
-    package var potentialServers: [NodeID] {
-        let others = machines.filter { id, machine in
-            machine.mayServe && siteFacts[id]?.acceptsServerRole != false
-                && (machine.role == .agent || machine.standing?.obstacle == .noPlace)
-        }
-        return Set(serverNodes + others.keys).sorted()
-    }
-
     /// Such a server would admit machines according to another number.
     var serversIgnoringTarget: [NodeID] { serverNodes.filter { !followsTarget($0) } }
 

@@ -20,7 +20,6 @@ package enum ServerMoveError: Error, Hashable, Sendable {
     case repeated(String)
     case notServer(String)
     case notAgent(String)
-    case outdated(String)
     case fixedRole(String)
     case denied(String, DatastoreRole)
 
@@ -33,7 +32,6 @@ package enum ServerMoveError: Error, Hashable, Sendable {
         case .repeated(let name): "\(name) is listed more than once"
         case .notServer(let name): "\(name) is not a server"
         case .notAgent(let name): "\(name) is not a working agent"
-        case .outdated(let name): "\(name) runs a release that cannot change its role"
         case .fixedRole(let name): "the role of \(name) is fixed by its configuration"
         case .denied(let name, let role):
             "\(name) is not allowed to be \(role == .server ? "a server" : "an agent")"
@@ -49,7 +47,6 @@ package enum ServerMoveError: Error, Hashable, Sendable {
         case .unknown, .notServer, .notAgent:
             "run `edgevpn-swift cluster status` to list the servers and agents"
         case .repeated: "list each machine once"
-        case .outdated(let name): "upgrade edgevpn-swift on \(name)"
         case .fixedRole(let name): "remove the role option on \(name) and restart its node"
         case .denied(_, .agent): "add one of its groups to cluster.agents in the access policy"
         case .denied(_, .server):
@@ -106,7 +103,9 @@ extension MemberView {
     }
 
     private func check(_ id: NodeID, mayBecome role: DatastoreRole) throws(ServerMoveError) {
-        guard let fact = mesh.siteFacts[id] else { throw .outdated(hostname(id)) }
+        guard let fact = mesh.siteFacts[id] else {
+            throw .blocked(.notReady([Remedy.Machine(id, name: hostname(id))]))
+        }
         let wanted: RolePreference = role == .server ? .server : .agent
         guard [.auto, wanted].contains(fact.preference) else { throw .fixedRole(hostname(id)) }
         guard case .success? = mesh.peers[id]?.permitted(wanted) else {

@@ -15,8 +15,6 @@ package enum CloneEvent: Hashable, Sendable {
     case outranked(by: Clone)
     /// The clone gave up the identity.
     case conceded(Clone)
-    /// The clone runs a release that sends no claims, and never concedes.
-    case cannotConcede(Clone)
     /// A copy of this member conceded, and the member's sessions may be with that copy.
     case memberCopyConceded(NodeID, elsewhere: [SocketAddress])
 }

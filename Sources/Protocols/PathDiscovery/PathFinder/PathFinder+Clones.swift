@@ -173,17 +173,6 @@ extension PathFinder {
         }
     }
 
-    /// Handles a fresh welcome with this node's own key.
-    mutating func handleClone(
-        _ welcome: ContactMessage, from source: SocketAddress, at now: BootInstant
-    ) {
-        if welcome.capabilities & PathCapability.sendsClaims != 0 {
-            clones.probe(source, at: now)
-        } else {
-            clones.events.append(.cannotConcede(Clone(hostname: "", address: source)))
-        }
-    }
-
     // MARK: - Clones of members
 
     /// Forwards a member's claim to the other addresses at which that member has been seen.

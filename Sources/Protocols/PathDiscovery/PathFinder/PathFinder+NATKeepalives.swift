@@ -20,8 +20,7 @@ extension PathFinder {
     mutating func updateRelayFlow(
         _ observed: SocketAddress, by node: NodeID, at location: SocketAddress, now: BootInstant
     ) {
-        let needed = PathCapability.relays | PathCapability.checksNATKeepalives
-        guard (peers[node]?.capabilities ?? 0) & needed == needed, !location.isVirtual,
+        guard (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0, !location.isVirtual,
             !isLocal(location), observed.isUsableCandidate,
             !localEndpoints.local.contains(where: { $0.ip == observed.ip }),
             unrelayedAddress(of: node) == location, let bootNonce = messages.bootNonce(of: node)

@@ -133,7 +133,7 @@ extension PathFinder {
         guard node != localNode else {
             // This is a clone: the transaction is from this run, and a node drops its own hellos.
             firstContact.remove(target)
-            handleClone(welcome, from: source, at: now)
+            clones.probe(source, at: now)
             return
         }
         guard !defersContact(from: source, at: now) else { return }
@@ -240,7 +240,7 @@ extension PathFinder {
         _ id: UInt64, to node: NodeID, at address: SocketAddress, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        let isFiltered = peers[node]?.reportsFilter(on: address) == true
+        let isFiltered = peers[node]?.isFiltered(address) == true
         send(
             .pong(id: id, observed: address, isFiltered: isFiltered), to: node, at: address,
             random: &random,

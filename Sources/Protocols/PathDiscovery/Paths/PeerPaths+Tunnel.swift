@@ -15,8 +15,6 @@ struct TunnelFailure {
     /// Until when a response to a probe shows that only the tunnel has failed.
     fileprivate var suspectedUntil: BootInstant = .zero
     fileprivate var failedAt: BootInstant?
-    /// When this node last began to ignore the peer's probes.
-    fileprivate var ignoringSince: BootInstant = .zero
     /// The failures that followed soon after a proof. Some filters let a few packets pass.
     fileprivate var relapses: Int = 0
     fileprivate var provenAt: BootInstant?
@@ -49,9 +47,6 @@ extension PeerPaths {
     private static let reportedTime: Duration = .seconds(10)
     /// A failure this soon after a proof is a relapse.
     private static let relapseTime: Duration = .seconds(600)
-    /// Without another path, probes are ignored for this long at a time: long enough for the peer to
-    /// open a stream. In between, the peer may need a welcome to repair the tunnel.
-    private static let ignoringTime: Duration = .seconds(30)
     /// Both address families and an extra socket, with a margin.
     private static let proofLimit: Int = 4
 
@@ -59,26 +54,17 @@ extension PeerPaths {
 
     /// Probes the selected path, whose response confirms that only the tunnel has failed.
     mutating func suspectTunnel(at now: BootInstant) {
-        guard let selected, let path = paths[selected],
+        guard let selected, let path = paths[selected], path.pendingProof == nil,
+            path.isUsable(at: now),
             restartedAt.map({ now - $0 >= Self.restartTime }) ?? true
         else { return }
-        if path.pendingProof != nil {
-            if now - tunnelFailure.ignoringSince >= Self.ignoringTime * 2 {
-                tunnelFailure.ignoringSince = now
-            }
-        } else if path.isUsable(at: now) {
-            tunnelFailure.suspectedUntil = now + Self.suspicionTime
-            paths[selected]?.requestProbe()
-            nextCheck = now
-        }
+        tunnelFailure.suspectedUntil = now + Self.suspicionTime
+        paths[selected]?.requestProbe()
+        nextCheck = now
     }
 
     /// Whether a pong tells the peer that the path to `address` is filtered.
-    func reportsFilter(on address: SocketAddress) -> Bool { readsReports && isFiltered(address) }
-
-    private var readsReports: Bool { capabilities & PathCapability.leavesFilteredPaths != 0 }
-
-    private func isFiltered(_ address: SocketAddress) -> Bool {
+    func isFiltered(_ address: SocketAddress) -> Bool {
         paths[address].map { $0.pendingProof != nil }
             ?? (address.isDirect && tunnelFailure.affectsUDP)
     }
@@ -105,7 +91,7 @@ extension PeerPaths {
         let isRelapse = tunnelFailure.provenAt.map { now - $0 < Self.relapseTime } ?? false
         tunnelFailure = TunnelFailure(
             affectsUDP: tunnelFailure.affectsUDP || address.isDirect, failedAt: now,
-            ignoringSince: now, relapses: isRelapse ? tunnelFailure.relapses + 1 : 0,
+            relapses: isRelapse ? tunnelFailure.relapses + 1 : 0,
             proofsResumeAt: tunnelFailure.proofsResumeAt)
         for other in paths.keys where other == address || address.isDirect && other.isDirect {
             paths[other]?.pendingProof = TunnelProof()
@@ -122,14 +108,10 @@ extension PeerPaths {
 
     /// Whether to ignore the peer's probes and hellos from `address`, so that it leaves that path.
     func declines(_ address: SocketAddress, at now: BootInstant) -> Bool {
-        if isFiltered(address) { return !readsReports && ignoresFilteredPaths(at: now) }
+        if isFiltered(address) { return false }
         // The peer cannot know that a standby uplink may be metered.
         guard paths[address]?.isFailover == true, let selected else { return false }
         return selected.isDirect && paths[selected]?.isDetour == false && isLive(selected, at: now)
-    }
-
-    private func ignoresFilteredPaths(at now: BootInstant) -> Bool {
-        hasUsablePath(at: now) || now - tunnelFailure.ignoringSince < Self.ignoringTime
     }
 
     /// Returns where the peer has moved to while no path works. A proof needs a session, and its

@@ -291,12 +291,6 @@ package enum PathCapability {
     package static let relays: UInt32 = 1 << 1
     /// Port guessing is enabled, as the last resort between two NATs.
     package static let guessesPorts: UInt32 = 1 << 2
-    /// Exchanges identity claims with a clone, and concedes if it is outranked.
-    package static let sendsClaims: UInt32 = 1 << 6
     /// Pays for its traffic. It sends the keepalives that it needs, and expects none in return.
     package static let isMetered: UInt32 = 1 << 13
-    /// Leaves a path when a pong reports that it is filtered.
-    package static let leavesFilteredPaths: UInt32 = 1 << 15
-    /// Responds to a NAT keepalive whose flow has changed.
-    package static let checksNATKeepalives: UInt32 = 1 << 16
 }

@@ -107,8 +107,7 @@ function render() {
 
 function frame() {
   const [, path = "", id, tab] = location.hash.split("/");
-  // In 0.3.0, a part of the Machines page had its own path.
-  const page = pages.find((candidate) => candidate.path === (path === "fleet" ? "machines" : path)) ?? pages[0];
+  const page = pages.find((candidate) => candidate.path === path) ?? pages[0];
   document.title = `${page.title} · ${mesh?.self.name ?? "edgevpn-swift"}`;
   return [
     html("button", { class: "button skip", onclick: () => document.querySelector("h1")?.focus() }, "Skip to content"),

@@ -60,7 +60,7 @@ interface Guest {
 
 interface GuestAccess {
   guest: Guest; publicKey: string; endpoints: string[]; isLocal: boolean; networks: string[];
-  nameServers: string[]; zone: string; unreached: string[]; openExits?: string[];
+  nameServers: string[]; zone: string;
 }
 
 interface Config { options: NodeOption[]; notes: string[] }
@@ -82,7 +82,7 @@ interface Trust {
 
 interface Access {
   policy?: Policy;
-  machines: { id: string; hostname?: string; groups: string[]; enforces: boolean }[];
+  machines: { id: string; hostname?: string; groups: string[] }[];
   guests: { publicKey: string; name?: string; groups: string[] }[];
   denials: {
     direction: string; source: string; destination: string; sourceName?: string; destinationName?: string;

@@ -104,22 +104,7 @@ extension AdminSession {
 
 extension APIClient {
     package func access() async throws -> AccessModel {
-        try await askAboutAccess(ShowAccess())
-    }
-
-    package func askAboutAccess<Action: Operation>(_ operation: Action) async throws
-        -> Action.Answer
-    {
-        do throws(APIClientError) {
-            return try await ask(operation)
-        } catch {
-            guard case .answered(let problem) = error, problem.kind == .notFound else {
-                throw error
-            }
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which has no access policy",
-                fix: ServiceCommands.current.restartAdvice)
-        }
+        try await ask(ShowAccess())
     }
 }
 

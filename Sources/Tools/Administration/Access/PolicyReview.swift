@@ -152,12 +152,6 @@ package struct PolicyReview: Encodable {
                         + "`edgevpn-swift invite close \(id)` and create a new invitation")
             }
         }
-        let outdated = access.machines.filter { !$0.enforces }
-        if !outdated.isEmpty {
-            warnings.append(
-                "upgrade \(names(outdated)): earlier releases do not enforce the policy, so they "
-                    + "cannot protect themselves, their subnets, their guests or the cluster")
-        }
     }
 
     package func text(withLockouts: Bool = true) -> String {

@@ -6,17 +6,6 @@ import ProcessSupport
 extension AdminSession {
     /// Discards all history that the session's key may discard.
     package func checkpoint() async throws -> AdminOutcome {
-        guard let blockers = trust.checkpointBlockers else {
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which has no checkpoints",
-                fix: ServiceCommands.current.restartAdvice)
-        }
-        guard blockers.isEmpty else {
-            throw CommandFailure.refused(
-                "these members run a release that needs the whole admin log: "
-                    + list(trust.members.filter { blockers.contains($0.id) }),
-                fix: "upgrade them, or run `edgevpn-swift forget` for those that are gone")
-        }
         guard let entry = try signCheckpoint(minimumSavings: 1) else {
             var outcome = AdminOutcome("this key has no history to discard")
             if trust.synchronizedSponsors?.isEmpty == true, !trust.invitations.isEmpty {
@@ -35,7 +24,7 @@ extension AdminSession {
     /// The checkpoint that should precede a command. None precedes a command that voids entries,
     /// which may bring earlier ones back into effect.
     func dueCheckpoint(before entries: [AdminEntry]) -> AdminEntry? {
-        guard trust.checkpointBlockers == [], !entries.isEmpty,
+        guard !entries.isEmpty,
             !entries.contains(where: { $0.body.voidsEntries || $0.checkpoint != nil })
         else { return nil }
         return try? signCheckpoint(minimumSavings: AdminLimits.checkpointSavings)

@@ -153,9 +153,7 @@ extension AdminSession {
     private func invitationHandover(among staying: [TrustMemberModel]) throws -> (
         entries: [AdminEntry], risks: [AdminRisk]
     ) {
-        let able = staying.filter {
-            $0.online && $0.release ?? 0 >= ProtocolRelease.followsAppointments.rawValue
-        }
+        let able = staying.filter(\.online)
         let successor =
             able.first { $0.role == .server } ?? able.first { $0.id == trust.defaultSponsor }
         let ids = Set(try staying.map { try nodeID($0.id, "member") })

@@ -57,11 +57,6 @@ extension AdminSession {
         for member in try trust.members(
             names.isEmpty ? [trust.defaultSponsor] : listed(in: names), "--sponsor")
         {
-            guard !member.outdated else {
-                throw CommandFailure.usageError(
-                    "--sponsor", "\(member.label) runs a release without invitations",
-                    fix: "upgrade it, or select another member")
-            }
             sponsors.insert(try nodeID(member.id, "--sponsor"))
         }
         let groups = try Self.groups(in: groupNames)
@@ -90,7 +85,6 @@ extension AdminSession {
                 "note: the mesh's token is still open; to admit only invited machines, run "
                     + "`edgevpn-swift token close`")
         }
-        if !outcome.outdated.isEmpty { notes.append(outdatedWarning(outcome.outdated)) }
         return (
             NewInvitation(id: "\(issuer.id)", token: text, notes: notes, plan: outcome.plan),
             outcome

@@ -44,12 +44,7 @@ extension AdminSession {
                 + "`edgevpn-swift admin new` without one; for another admin key, run `edgevpn-swift admin dismiss KEY`"
         )
         guard !prompt.isDryRun else { return outcome }
-        let reachesOutdated = await publishInLedger(nodes.keys.sorted())
         try await waitForRemoval(of: revoked, within: wait, &outcome)
-        if !reachesOutdated, !outcome.outdated.isEmpty {
-            outcome.notes.insert(
-                "warning: until then, they also accept the revoked machines", at: 0)
-        }
         if trust.tokenOpen { outcome.notes.append(Self.invitationAdvice) }
         if !exposures.isEmpty {
             let ids = exposures.keys.sorted().map(\.short).joined(separator: " ")
@@ -98,23 +93,5 @@ extension AdminSession {
                         + "they have a quorum, and `edgevpn-swift cluster status` shows the progress"
                     : "removed \(name.printable) from the datastore")
         }
-    }
-
-    /// Repeats a revocation in the ledger, where earlier releases read it. They accept only the
-    /// root key there.
-    ///
-    /// - Returns: whether the ledger has it.
-    private func publishInLedger(_ nodes: [NodeID]) async -> Bool {
-        guard "\(key.id)" == trust.root, !sparesLedger else { return false }
-        var rest = nodes[...]
-        while !rest.isEmpty {
-            var list = RevocationList()
-            for node in rest.prefix(RevocationList.limit) { list.revoke(node, throughSerial: .max) }
-            rest = rest.dropFirst(RevocationList.limit)
-            guard (try? await client.ask(RevokeMembership(list, key: key))) != nil else {
-                return false
-            }
-        }
-        return true
     }
 }

@@ -14,7 +14,7 @@ extension AdminSession {
 
     package func scale(to count: Int) async throws -> AdminOutcome {
         guard key.id == state.owner else { throw CommandFailure(.notOwner) }
-        let current = try await client.planScaling(to: count)
+        let current = try await client.ask(PlanScaling(servers: count))
         if let refusal = current.refusal {
             throw CommandFailure.refused(
                 "the cluster cannot have \(counted(count, "server")): \(refusal.text)",
@@ -49,7 +49,7 @@ extension AdminSession {
         var lastStep = ContinuousClock.now
         var shown: Set<String> = []
         while true {
-            guard let latest = try? await client.planScaling(to: plan.after) else {
+            guard let latest = try? await client.ask(PlanScaling(servers: plan.after)) else {
                 throw CommandFailure.operating("the node has stopped responding", fix: resume)
             }
             guard latest.plan.before == plan.after else {
@@ -86,31 +86,9 @@ extension AdminSession {
     }
 }
 
-extension APIClient {
-    func planScaling(to count: Int) async throws -> PlanScaling.Answer {
-        do throws(APIClientError) {
-            return try await ask(PlanScaling(servers: count))
-        } catch {
-            guard case .answered(let problem) = error, problem.kind == .notFound else {
-                throw error
-            }
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which cannot scale the cluster",
-                fix: ServiceCommands.current.restartAdvice)
-        }
-    }
-}
-
 extension PlanScaling.Answer {
     fileprivate var risks: [AdminRisk] {
         var risks: [AdminRisk] = []
-        if !outdated.isEmpty {
-            risks.append(
-                AdminRisk(
-                    .force,
-                    "these machines run a release that ignores the number of servers: "
-                        + outdated.joined(separator: ", "), fix: "upgrade them first"))
-        }
         if plan.reachable < plan.after {
             risks.append(
                 AdminRisk(

@@ -58,11 +58,11 @@ package struct Withdrawal: Encodable {
         keyFile: String?, client: APIClient, prompt: Prompt
     ) async throws -> Withdrawal {
         let key = try await AdminKey.find(in: keyFile, for: client) { [$0.owner] + $0.admins }
-        let trust = try await client.members()
+        let trust = try await client.trust()
         var withdrawal = try Withdrawal(
             machines: machines, throughSerial: serial, issuers: issuers, beforeEpoch: beforeEpoch,
             trust: trust)
-        let log = trust.owner.isEmpty ? nil : try await client.ask(ShowAdminLog(isBrief: true))
+        let log = try await client.ask(ShowAdminLog(isBrief: true))
         let session = try AdminSession(client, trust: trust, log: log, key: key, prompt: prompt)
         let outcome = try await session.perform(withdrawal.request(in: session), wait: .zero)
         (withdrawal.dryRun, withdrawal.plan, withdrawal.risks) = (
@@ -86,6 +86,13 @@ package struct Withdrawal: Encodable {
                 "only the key that created the token can revoke a serial number, an issuer or an "
                     + "epoch", fix: "specify only machines, or run `edgevpn-swift token close`")
         }
+        // The servers remove every machine that the admin log revokes.
+        let listed = session.trust.members.filter { $0.role != nil && machines.contains($0.id) }
+        if usesLog, !listed.isEmpty {
+            throw CommandFailure.refused(
+                "this key cannot revoke \(Administration.list(listed)) without a removal from the datastore",
+                fix: "run `edgevpn-swift revoke`, which does both")
+        }
         let command =
             usesLog
             ? try session.sign { try $0.withdraw(Set(list.serials.keys), secret: $1) }
@@ -107,9 +114,8 @@ package struct Withdrawal: Encodable {
 
 extension AdminSession {
     /// Whether the ledger's remaining revocations are kept for what the admin log cannot express.
-    var sparesLedger: Bool {
+    fileprivate var sparesLedger: Bool {
         trust.ledgerRevocations ?? 0 >= LedgerLimits.rootEntries / 2
-            && !trust.members.contains(where: \.outdated)
     }
 }
 

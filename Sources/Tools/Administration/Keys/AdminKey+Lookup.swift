@@ -11,12 +11,9 @@ extension AdminKey {
         in file: String?, for client: APIClient, accepted: (TrustModel) -> [String] = { [$0.owner] }
     ) async throws -> AdminKey {
         if let file { return try AdminKeyFile.read(file) }
-        let store = AdminKeyStore.current
-        if let trust = try await client.trustIfSupported() {
-            return try store.find(meshID: trust.meshBytes, accepted: accepted(trust)).key
-        }
-        let meshID = try await client.ask(ShowCluster()).meshID ?? ""
-        return try store.find(meshID: [UInt8](hex: meshID) ?? [], accepted: nil).key
+        let trust = try await client.trust()
+        return try AdminKeyStore.current.find(meshID: trust.meshBytes, accepted: accepted(trust))
+            .key
     }
 
     func require(meshID other: String?) throws(CommandFailure) {
@@ -33,7 +30,7 @@ extension AdminKeyStore {
     /// because it never reads the key store.
     package func findings(for client: APIClient) async -> [Diagnostic] {
         if case .tcp(let address) = client.address, !address.ip.isLoopback { return [] }
-        guard let trust = try? await client.trustIfSupported(),
+        guard let trust = try? await client.trust(),
             let owner = try? find(meshID: trust.meshBytes, accepted: [trust.owner])
         else { return [] }
         return [

@@ -49,7 +49,7 @@ package struct AdminRequest {
         -> [AdminRisk]
     {
         sideEffects(plan, before, after) + accessRisks(plan)
-            + releaseRisks(plan, after, checkpoint)
+            + quotaRisks(after, checkpoint)
             + otherRisks
     }
 
@@ -135,46 +135,13 @@ package struct AdminRequest {
         return review.risks.map { AdminRisk(.none, $0.text, fix: $0.fix) }
     }
 
-    /// What the log's limits and the members of earlier releases make of the entries.
-    private func releaseRisks(_ plan: AdminPlan, _ after: MeshState, _ checkpoint: AdminEntry?)
-        -> [AdminRisk]
-    {
+    private func quotaRisks(_ after: MeshState, _ checkpoint: AdminEntry?) -> [AdminRisk] {
         guard let signer = command.entries.first?.signer else { return [] }
         let budget = AdminBudget(after.log, after: checkpoint)
         let quota = budget.quotaPercent(of: signer)
-        var risks = QuotaWarning.all(
+        return QuotaWarning.all(
             logPercent: budget.logPercent, quotaPercent: ["\(signer)": quota]
         )
         .map { AdminRisk(.none, $0.text, fix: $0.fix) }
-        let members = after.members.filter { after.status(of: $0.key) == .member }.values.sorted {
-            $0.label < $1.label
-        }
-        func add(
-            _ consent: AdminRisk.Consent, _ outdated: [TrustMemberModel], that behavior: String
-        ) {
-            guard !outdated.isEmpty else { return }
-            risks.append(
-                AdminRisk(
-                    consent, "these members run a release that \(behavior): \(list(outdated))",
-                    fix: "upgrade them"))
-        }
-
-        let earlier = members.filter { $0.release ?? 0 < ProtocolRelease.closesLAN.rawValue }
-        let assignsGroups = command.entries.contains {
-            if case .assign = $0.body { true } else { false }
-        }
-        if plan.newOwner != nil {
-            add(.force, members.filter(\.outdated), that: "cannot follow a new owner")
-        }
-        if assignsGroups, after.policy != nil {
-            add(.confirmation, earlier, that: "ignores the assigned groups")
-        }
-        if !plan.exposures.added.isEmpty {
-            add(.none, earlier.filter { $0.role != nil }, that: "leaves the cluster's ports open")
-        }
-        if max(quota, budget.logPercent) > 100 {
-            add(.none, earlier, that: "rejects entries beyond the quota")
-        }
-        return risks
     }
 }

@@ -8,26 +8,12 @@ import ProcessSupport
 import RecoveryPlanning
 
 extension APIClient {
-    /// Returns `nil` if the node runs a release without appointments.
-    package func dutiesIfSupported() async throws(APIClientError) -> DutiesModel? {
-        do throws(APIClientError) {
-            return try await ask(ShowDuties())
-        } catch {
-            if case .answered(let problem) = error, problem.kind == .notFound { return nil }
-            throw error
-        }
-    }
-
-    func dutyReport() async throws -> DutyReport? {
-        try await dutiesIfSupported()?.report(with: ask(ShowCluster()))
+    func dutyReport() async throws -> DutyReport {
+        try await ask(ShowDuties()).report(with: ask(ShowCluster()))
     }
 
     func recoveryState(_ trust: TrustModel) async throws -> RecoveryState {
-        guard let duties = try await dutyReport() else {
-            throw CommandFailure.operating(
-                "the running node is an earlier release, which cannot do this",
-                fix: ServiceCommands.current.restartAdvice)
-        }
+        let duties = try await dutyReport()
         let entries = try await ask(ShowAdminLog(isBrief: true)).decoded()
         return try RecoveryState(trust, duties: duties, entries: entries)
     }
@@ -66,8 +52,7 @@ extension RecoveryState {
         let members = try trust.members.map { model in
             var member = Member(
                 id: try nodeID(model.id, "member"), hostname: model.hostname,
-                isOnline: model.online,
-                release: ProtocolRelease(rawValue: model.release ?? 0))
+                isOnline: model.online)
             member.role = model.role.map(DatastoreRole.init)
             member.highestRole = trust.grantedRoles?[model.id].map(DatastoreRole.init)
             member.credential = try model.credential.map(Credential.init)

@@ -99,11 +99,9 @@ extension Recovery {
         from snapshot: String?, without excluded: [String], allowForeign: Bool,
         follow: (ProgressModel) async throws -> Void
     ) async throws -> (dryRun: AdminOutcome?, lines: [String]) {
-        let own = state.members.first { $0.id == state.node }
-        let (client, canCheck) = (client, own.map { $0.release >= .keepsHistories } ?? false)
+        let client = client
         let outcome = try await perform(.restoreInPlace(snapshot: snapshot, without: excluded)) {
             dryRun in
-            guard !dryRun || canCheck else { return }
             let begun = try await client.ask(
                 RestoreCluster(
                     snapshot: snapshot, without: excluded, allowForeign: allowForeign,

@@ -26,7 +26,7 @@ package struct AdminOutcome: Encodable {
     let entries: [String]
     /// The members that have not reported the new entries yet.
     private(set) var unconfirmed: [Machine] = []
-    /// The members whose release ignores the admin log.
+    /// The members whose release is not supported.
     private(set) var outdated: [Machine] = []
     var revoked: [Machine]?
     /// The revoked machines that the datastore still lists, by their names there.
@@ -52,7 +52,7 @@ package struct AdminOutcome: Encodable {
 
     mutating func readConfirmations(in trust: TrustModel) {
         let members = trust.members.sorted { $0.label < $1.label }
-        unconfirmed = members.filter { !$0.confirmed && !$0.outdated }.map(Machine.init)
+        unconfirmed = members.filter { !$0.confirmed }.map(Machine.init)
         outdated = members.filter(\.outdated).map(Machine.init)
     }
 
@@ -74,7 +74,7 @@ package struct AdminOutcome: Encodable {
 
     private func describe(with effects: [String]) -> String {
         var lines = [summary] + effects
-        if unconfirmed.isEmpty, outdated.isEmpty, !entries.isEmpty {
+        if unconfirmed.isEmpty, !entries.isEmpty {
             lines.append("every member has confirmed the change")
         }
         if !unconfirmed.isEmpty {
@@ -82,7 +82,6 @@ package struct AdminOutcome: Encodable {
                 "not confirmed yet by \(list(unconfirmed)); a member applies the change when it "
                     + "reaches any member that has it")
         }
-        if !outdated.isEmpty { lines.append(outdatedWarning(outdated)) }
         lines += notes
         if let secrets, !secrets.isEmpty {
             lines.append(
@@ -102,11 +101,6 @@ func list(_ machines: [AdminOutcome.Machine]) -> String {
 }
 
 func list(_ members: [TrustMemberModel]) -> String { list(members.map(AdminOutcome.Machine.init)) }
-
-func outdatedWarning(_ machines: [AdminOutcome.Machine]) -> String {
-    "warning: upgrade \(list(machines)): earlier releases ignore the admin log, so they accept a "
-        + "closed token and reject invited nodes"
-}
 
 extension AdminOutcome.Machine {
     init(_ member: TrustMemberModel) { self.init(id: member.id, hostname: member.hostname) }

@@ -28,7 +28,6 @@ package struct AuditReport: Encodable {
         if !entries.isEmpty, !unconfirmed.isEmpty {
             lines.append("\nnot confirmed yet by \(list(unconfirmed))")
         }
-        if !outdated.isEmpty { lines.append("\n\(outdatedWarning(outdated))") }
         return lines.joined(separator: "\n")
     }
 }

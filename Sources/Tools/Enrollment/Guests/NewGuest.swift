@@ -43,12 +43,6 @@ package struct NewGuest {
         let key = StaticPrivateKey(SecretBytes(SystemRandom.bytes32()))
         let access = try await node.ask(
             AddGuest(name: name, publicKey: key.publicKey, allowExit: allowExit))
-        if allowExit, access.guest.allowExit != true {
-            _ = try await node.ask(RemoveGuest(access.guest.name))
-            throw CommandFailure.operating(
-                "the running node is an earlier release that does not support --allow-exit",
-                fix: "\(ServiceCommands.current.restartAdvice), then add the guest again")
-        }
         let configuration = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
         var secret = key.secret.exposedCopy()
         defer { zeroize(&secret) }
@@ -99,16 +93,6 @@ package struct NewGuest {
                     + "local network; for remote access, forward UDP port \(port ?? "") on your "
                     + "router to this machine and pass the router's public name with `--endpoint "
                     + "NAME`")
-        }
-        if !access.unreached.isEmpty {
-            notes.append(
-                "\(access.guest.name) cannot reach "
-                    + "\(access.unreached.joined(separator: ", ")) until you upgrade those nodes")
-        }
-        if !allowExit, let exits = access.openExits, !exits.isEmpty {
-            notes.append(
-                "exit nodes of an earlier release do not block Internet access for guests that connect "
-                    + "to them; update \(exits.joined(separator: ", "))")
         }
         return notes
     }

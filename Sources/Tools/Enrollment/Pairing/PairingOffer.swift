@@ -35,7 +35,7 @@ package struct PairingOffer {
     /// Replaces the token with a new invitation if the token admits no machine: it is closed, or it
     /// is this machine's own invitation. Without a local node, the token is assumed to be open.
     package mutating func inviteIfNeeded(_ client: APIClient, keyFile: String?) async throws {
-        guard let trust = try? await client.trustIfSupported(), trust.meshID == token.meshID.hex
+        guard let trust = try? await client.trust(), trust.meshID == token.meshID.hex
         else { return }
         let own = trust.members.first { $0.id == trust.node }?.credential
         let isSpent = token.invitationIssuer.map { "\($0)" == own } ?? !trust.tokenOpen

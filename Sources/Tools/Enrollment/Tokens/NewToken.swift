@@ -13,7 +13,7 @@ import Storage
 package struct NewToken {
     package var name = "mesh"
     package var nodes: String?
-    package var noFound = false
+    package var noBootstrap = false
     package var stateDir: String?
     package var servers: String?
     package var diskLosses: String?
@@ -33,7 +33,7 @@ package struct NewToken {
     package func create() throws -> NetworkToken {
         var problems: [ConfigError] = []
         // Create nothing on this machine until all options are valid.
-        let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noFound
+        let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noBootstrap
         let request = request(&problems, isFounder: namesFounder && geteuid() == 0)
         if edgevpnToken != nil, adminKey != nil {
             problems.add(

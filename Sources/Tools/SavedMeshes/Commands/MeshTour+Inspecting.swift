@@ -69,14 +69,6 @@ extension MeshTour {
             : FleetText.doctor(machines, isVerbose: isVerbose, TextLayout(isTerminal: false))
                 .nonemptyLines
         result.notes = try visit.mesh.record().outstanding.map { "outstanding: \($0)" }
-        let earlier = visit.trust.residents.filter {
-            $0.release ?? 0 < ProtocolRelease.knowsVisitors.rawValue
-        }
-        if !earlier.isEmpty {
-            result.notes.append(
-                "upgrade \(earlier.map(\.label).sorted().joined(separator: ", ")): 0.4.0 and earlier "
-                    + "report this machine as offline between its visits")
-        }
         return result
     }
 }

@@ -119,7 +119,7 @@ struct AccessCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let result = try await node.client().askAboutAccess(
+            let result = try await node.client().ask(
                 ExplainAccess(from: from, to: to, service: service))
             try output.show(result, isProse: true) {
                 (["\(result.allowed ? "allowed" : "denied"): \(result.text)", result.fix])

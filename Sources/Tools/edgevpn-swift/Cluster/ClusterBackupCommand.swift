@@ -56,7 +56,7 @@ extension ClusterCommand {
             @OptionGroup var output: OutputOptions
 
             func run() async throws {
-                let backups = try await node.client().listBackups()
+                let backups = try await node.client().ask(ListBackups())
                 try output.show(backups) { backupTable(backups) }
             }
         }
@@ -121,7 +121,7 @@ extension MachineOptions {
     fileprivate func saveBackup(to file: String, id: String?) async throws -> BackupModel {
         let client = try await client(timeout: .seconds(630))
         let saved = try await client.saveBackup(to: file, id: id)
-        if saved.isNewestCopy == true, let stored = try? await client.listBackups() {
+        if saved.isNewestCopy == true, let stored = try? await client.ask(ListBackups()) {
             for warning in warnings(aboutCopy: saved.id, among: stored) {
                 printError("warning: \(warning)")
             }

@@ -130,10 +130,9 @@ extension ClusterStake {
             let generation: UInt32 = try words.number()
             let names = try words.nodes().map { BootstrapID(generation: generation, founder: $0) }
             self = .data(generation: generation, names: names, hasQuorum: try words.flag())
-        case "running": self = .data(generation: 0, names: [], hasQuorum: true)
-        case "awaiting-servers", "runningElsewhere", "uncertain": self = .awaitingServers
+        case "awaiting-servers": self = .awaitingServers
         case "agent": self = .agent
-        case "none", "stopped": self = .none
+        case "none": self = .none
         default: throw LogParseError()
         }
     }

@@ -38,7 +38,7 @@ struct HistorySurvey {
         }
     }
 
-    /// The servers of a bootstrap that publish only their role, as releases before 0.6.0 do.
+    /// The servers of a bootstrap that have published only their role so far.
     func otherServers(of bootstrap: KnownCluster) -> [NodeID] {
         let published = cluster.histories
         return cluster.coordinator.roleFacts.filter { server, fact in
@@ -50,10 +50,10 @@ struct HistorySurvey {
         }.map(\.key)
     }
 
-    /// A machine that was downgraded leaves an entry behind.
+    /// The entry of a machine whose facts have not arrived may be from before an upgrade.
     private func publishesHistory(_ server: NodeID) -> Bool {
         server == cluster.node
-            || members[server].map { $0.facts.release >= .keepsHistories } == true
+            || members[server]?.facts.areKnown == true
     }
 
     /// The main history comes first. One that a restore has left behind counts only if a server has

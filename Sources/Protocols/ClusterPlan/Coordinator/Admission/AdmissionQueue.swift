@@ -177,9 +177,7 @@ extension AdmissionQueue {
         case .postponed(let joiner, let nonce, let reason):
             answer(joiner, .wait(nonce: nonce, reason), into: &actions)
         case .refused(let joiner, let nonce, let reason):
-            // Releases without pod routes reject a response with an unknown reason code.
-            let code = reason == .withoutPodRoutes ? .badRequest : reason
-            answer(joiner, .refusal(nonce: nonce, code), into: &actions)
+            answer(joiner, .refusal(nonce: nonce, reason), into: &actions)
         case .mustConfirm(let joiner, let nonce, let memberID):
             answer(joiner, .confirm(nonce: nonce, memberID: memberID), into: &actions)
         case .expelled(let leaver, let nonce):

@@ -147,7 +147,7 @@ struct Lifecycle: Sendable {
     mutating func foundIfOwner(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
         guard mesh.founding.phase == .starting, mesh.founding.isOwner,
             let deadline = mesh.founding.startDeadline, now.boot < deadline,
-            let identity = mesh.founderIdentity
+            let identity = mesh.hostIdentity
         else { return }
         let generation = mesh.founding.generation
         stage = .founding(FoundingRun(generation: generation, deadline: deadline))

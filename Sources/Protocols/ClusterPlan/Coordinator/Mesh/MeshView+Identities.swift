@@ -19,18 +19,9 @@ extension MeshView {
 
     func identity(of peer: ClusterPeer) -> HostIdentity? {
         guard let ipv4 = peer.ipv4, ipv4.isIPv4 else { return nil }
-        var identity = HostIdentity(
+        return HostIdentity(
             name: datastoreName(of: peer), node: peer.id, ipv4: ipv4, ipv6: peer.ipv6,
             dnsName: "\(peer.dnsLabel).\(configuration.zone)")
-        identity.routesPods = peer.routesPods
-        return identity
-    }
-
-    /// This machine's identity as the founder, whose settings apply to the whole cluster.
-    var founderIdentity: HostIdentity? {
-        var identity = hostIdentity
-        identity?.routesPods = peers.values.allSatisfy { $0.routesPods || !$0.isAlive }
-        return identity
     }
 
     var nodesByAddress: [IPAddress: NodeID] {

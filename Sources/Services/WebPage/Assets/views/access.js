@@ -23,7 +23,6 @@ export function accessView(mesh) {
 
 /** @param {Access} model @param {Policy} policy */
 function policyCards({ machines, guests, denials }, policy) {
-  const outdated = machines.filter(({ enforces }) => !enforces).map((m) => m.hostname ?? m.id);
   const everyone = [
     ...machines.map((m) => ({ name: m.hostname ?? m.id, groups: m.groups })),
     ...guests.map((g) => ({ name: g.name ?? g.publicKey, groups: g.groups })),
@@ -34,8 +33,6 @@ function policyCards({ machines, guests, denials }, policy) {
   return [
     !policy.readable && html("div", { class: "notice bad" },
       finding("bad", "This release cannot read the policy, so the node denies all traffic.", "upgrade the node")),
-    outdated.length > 0 && html("div", { class: "notice warning" },
-      finding("warning", `These machines do not enforce the policy: ${listed(outdated)}.`, "upgrade their nodes")),
     card("Rules", table("Rules", policy.rules, (rule) => String(rule.line), [
       { title: "From", cell: (rule) => rule.from.join(", ") },
       { title: "To", cell: (rule) => rule.to.join(", ") },

@@ -2,7 +2,7 @@ import { canEdit, request, Resource } from "../api.js";
 import { badge, button, card, finding, heading, literal, loaded, qrPicture } from "../components.js";
 import { field, openDialog, textInput, toast, valueOf } from "../dialog.js";
 import { html } from "../dom.js";
-import { ago, bytes, listed } from "../format.js";
+import { ago, bytes } from "../format.js";
 import { table } from "../table.js";
 import { configuration, generateKeys } from "../wireguard.js";
 
@@ -56,7 +56,7 @@ function addGuest(node) {
 
 /** @param {GuestAccess} access @param {string} privateKey @param {string} endpoint empty for the node's own */
 function showConfiguration(access, privateKey, endpoint) {
-  const { guest, endpoints, unreached, openExits = [] } = access;
+  const { guest, endpoints } = access;
   const text = configuration(access, privateKey, endpoint || (endpoints[0] ?? ""));
   const download = () => {
     const href = URL.createObjectURL(new Blob([text]));
@@ -66,9 +66,6 @@ function showConfiguration(access, privateKey, endpoint) {
   const warnings = [
     !endpoint && access.isLocal && `${endpoints[0] ?? "This machine"} is reachable only from its local network. ` +
       "For remote access, forward that UDP port on your router, and use the router's name as the endpoint.",
-    unreached.length > 0 && `The guest cannot reach ${listed(unreached)} until you upgrade those nodes.`,
-    !guest.allowExit && openExits.length > 0 &&
-      `Upgrade ${listed(openExits)} to block the guest's Internet access there.`,
   ];
   openDialog(`Connect ${guest.name}`, [
     html("p", { class: "muted" },
