@@ -106,6 +106,20 @@ private func node(_ number: UInt64) -> NodeID {
         #expect(run(logs: []).isEmpty)
     }
 
+    @Test("A hold for an attempt whose cancellation it missed does not cost it its later writes")
+    mutating func heldForEarlierAttempt() {
+        inspection.checkpoint = RestoreCheckpoint(number: 1, restorer: node(1), stage: .held)
+        (request.number, request.phase) = (2, .stop)
+        #expect(run(logs: []).isEmpty && inspection.checkpoint?.number == 1)
+
+        request.phase = .restored
+        view = Self.view(at: .zero + .seconds(30))
+        view.histories = [node(1): RestoreMark(number: 2, restorer: node(1))]
+        coordinator.entryChanged(key: RestoreKey.order)
+        #expect(run(logs: [41]) == ["resume"])
+        #expect(inspection.checkpoint?.stage == .resumed)
+    }
+
     @Test("It follows the owner's choice of either history", arguments: [false, true])
     mutating func choice(keepsOwn: Bool) {
         let discarded = keepsOwn ? restored : .original

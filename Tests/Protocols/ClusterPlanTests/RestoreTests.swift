@@ -109,6 +109,8 @@ private let cluster = ClusterIdentity(
             (order(1, .stop), note(1, .resumed), .ignore, "a late copy of what was cancelled"),
             (order(2, .stop), note(1, .joined), .hold, "the next restore"),
             (order(1, .restored), note(2, .joined), .ignore, "older than what is here"),
+            (order(2, .stop), note(1, .held), .hold, "asked again by the next attempt"),
+            (order(2, .restored), note(1, .held), .compare, "left out of the next attempt"),
             (order(2, .cancelled), note(1, .held), .resume, "the restorer gave up after a crash"),
             (order(2, .cancelled), note(1, .held, of: 3), .ignore, "held by somebody else"),
             (order(1, .stop), note(1, .stopping, of: 2), .ignore, "both began at once"),

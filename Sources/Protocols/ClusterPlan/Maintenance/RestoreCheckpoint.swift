@@ -116,13 +116,15 @@ package enum RestoreStep: Hashable, Sendable {
             }
         }
         guard order.number > known else { return .ignore }
-        // This includes a hold for an earlier attempt of the same node.
+        // The cancellation of an earlier attempt may never arrive, because the next request replaces
+        // it. A hold for that attempt is no consent to this one.
         let isHeld = note?.stage == .held && owner == note?.restorer
-        let isOtherHistory = order.origin?.isForeign(to: history) == true
+        // An attempt that resumes an interrupted reset can report the new history as its parent.
+        let isOtherHistory = !isHeld && order.origin?.isForeign(to: history) == true
         let isAsked = order.origin?.excluded.contains(node) != true && !isOtherHistory
         return switch order.phase {
-        case .stop: note?.stage != .resetting && (isAsked || isHeld) ? .hold : .ignore
-        case .restored: isHeld ? .join : .compare
+        case .stop: note?.stage != .resetting && isAsked ? .hold : .ignore
+        case .restored: .compare
         case .cancelled: isHeld ? .resume : .ignore
         }
     }

@@ -83,6 +83,11 @@ extension RestoreCoordinator {
                         "\(name) restored the cluster without this server, which keeps its data "
                             + "because it may have later writes"))
             }
+            // The restore ends a hold for an earlier attempt of the same node.
+            if var earlier = local.checkpoint, earlier.stage == .held, earlier.restorer == owner {
+                earlier.stage = .resumed
+                return [.run(.resume, .log), .run(.save(earlier), .log)]
+            }
             // A crash may have interrupted the second comparison.
             let isHeld = [.held, .resetting].contains(local.checkpoint?.stage)
             return isHeld ? [] : [.run(.resume, .log)]

@@ -160,12 +160,12 @@ package struct RestoreRun: Hashable, Sendable {
         let joining = machines.filter { !$0.isExcluded }.map(\.name)
         if !joining.isEmpty {
             say(
-                "\(joining.joined(separator: ", ")) will move their data to a backup directory and rejoin"
+                "the data on \(joining.joined(separator: ", ")) will be replaced by a copy, and kept under another name"
             )
         }
         for machine in machines where machine.isExcluded {
             say(
-                "to do: \(machine.name) has older data. If it comes back with later writes, it keeps "
+                "to do: \(machine.name) was left out. If it comes back with later writes, it keeps "
                     + "its data, and `edgevpn-swift doctor` shows your choices. If "
                     + "`edgevpn-swift cluster status` still lists it and it is lost, run "
                     + "`edgevpn-swift cluster remove \(machine.name)`")
