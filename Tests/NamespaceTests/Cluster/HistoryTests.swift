@@ -25,6 +25,9 @@ import Testing
 
             try await cluster.heal([nodes[2]])
             for node in nodes { try await node.waitForFinding("alarm") }
+            let client = try await nodes[1].ask(["cluster", "env"]).output
+            #expect(
+                addresses.map { client.contains("//\($0):") } == [true, true, false], "\(client)")
             let rejoin = try await nodes[1].ask(["cluster", "rejoin", "--yes"])
             #expect(rejoin.status == 3 && rejoin.output.contains("two histories"), "\(rejoin)")
             let leave = try await nodes[1].ask(["cluster", "leave", "--yes"])

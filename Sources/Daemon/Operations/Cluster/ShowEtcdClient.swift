@@ -1,5 +1,8 @@
 import ClusterHost
+import ClusterPlan
 import HTTPAPI
+import LinuxIO
+import MeshNode
 
 /// Shows how an etcd client on this machine reaches the cluster.
 package struct ShowEtcdClient: NodeOperation {
@@ -9,15 +12,26 @@ package struct ShowEtcdClient: NodeOperation {
 
     package func perform(on node: RunningNode) async throws(APIError) -> EtcdClientModel {
         let fix = "run `edgevpn-swift wait-for cluster` first, or run the command on a server"
-        return try await node.withDatastore(fix: fix) { datastore throws(HostFailure) in
+        var client = try await node.withDatastore(fix: fix) { datastore throws(HostFailure) in
             EtcdClientModel(try datastore.etcdClientAccess())
         }
+        // A client selects any of its endpoints for each request, so they must all have one history.
+        let (roster, addresses) = await node.runtime.read {
+            ($0.roster(at: SystemClock.boot()), $0.members.compactMapValues(\.ipv4))
+        }
+        let foreign = addresses.filter { roster.machines[$0.key]?.isInOtherHistory == true }
+        client.endpoints.removeAll { url in foreign.values.contains { url.contains("//\($0):") } }
+        let isServer = roster.machines[roster.node]?.role == .server
+        guard isServer || roster.split != .withTwoQuorums,
+            foreign.isEmpty || !client.endpoints.isEmpty
+        else { throw APIError(Obstacle.splitBrain) }
+        return client
     }
 }
 
 /// The settings of an etcd client. Paths are absolute and refer to the node's machine.
 package struct EtcdClientModel: Codable, Hashable, Sendable {
-    /// The client URLs of all voting servers; on a server, its own comes first.
+    /// The client URLs of the voting servers that have this machine's history; on a server, its own comes first.
     package var endpoints: [String]
     package var caFile: String
     package var certificateFile: String
