@@ -139,7 +139,10 @@ struct HealthTests: HealthFixture {
 
     @Test(
         "A restore from an intact server is advised before a snapshot", arguments: [2, 3],
-        ["walpb: crc mismatch", "wal: max entry size limit exceeded", "proto: illegal wireType 7"])
+        [
+            "walpb: crc mismatch", "wal: max entry size limit exceeded",
+            "proto: illegal wireType 7", "fatal error: fault",
+        ])
     func intactServer(servers: Int, error: String) throws {
         var evidence = Self.allServersFailing("etcd exited: discovery failed: \(error)")
         evidence.members.removeLast(3 - servers)

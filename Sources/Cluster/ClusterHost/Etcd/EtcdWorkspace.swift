@@ -133,7 +133,7 @@ struct EtcdWorkspace: Sendable {
     private func reason(in log: String) -> String {
         let bytes = (try? readFile("\(directory)/\(log)", limit: 8 << 20)) ?? []
         let lines = String(decoding: bytes.suffix(1 << 16), as: UTF8.self).split(separator: "\n")
-        let marks = ["Error: ", "panic: ", "{\"level\":\"fatal\""]
+        let marks = ["Error: ", "panic: ", "fatal error: ", "{\"level\":\"fatal\""]
         let line = lines.first { line in marks.contains { line.hasPrefix($0) } } ?? lines.last
         return line.map { String($0.prefix(300)) } ?? "no output"
     }

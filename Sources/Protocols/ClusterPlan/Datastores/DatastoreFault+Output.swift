@@ -31,6 +31,8 @@ extension DatastoreFault {
     private static let damageErrors: [String] = [
         "panic:", "invalid database", "checksum error", "crc mismatch", "corrupt",
         "failed to open database", "failed to recover v3 backend",
+        // Go's report of a read beyond the end of the mapped database file.
+        "fatal error: fault",
         // The errors of etcd's log reader and its decoder, but not a path that ends in /wal.
         ": wal: ", ": proto: ",
     ]
