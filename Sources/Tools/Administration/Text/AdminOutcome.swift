@@ -16,7 +16,7 @@ package struct AdminOutcome: Encodable {
         package func hash(into hasher: inout Hasher) { hasher.combine(id) }
     }
 
-    let summary: String
+    package let summary: String
     /// `true` if nothing was submitted.
     package private(set) var dryRun: Bool?
     /// What the command has changed, or would change.

@@ -3,6 +3,7 @@ import ArgumentParser
 import Daemon
 import NodeClient
 import Operations
+import ProcessSupport
 
 /// Where a command that replaces a machine finds the owner key.
 struct OwnerKeyOptions: ParsableArguments {
@@ -50,7 +51,8 @@ struct RecoveryOptions: ParsableArguments {
     func runAndExplain(_ command: (inout Recovery) async throws -> AdminOutcome) async throws {
         guard !consent.plan.dryRun else { return try await run(command) }
         var recovery = try await open()
-        _ = try await command(&recovery)
+        let outcome = try await command(&recovery)
+        if !output.json { printError(outcome.summary) }
         let status = try await node.ask(ShowCluster())
         try output.show(status, isProse: true) {
             ClusterText.explanation(status.explanation ?? ExplanationModel())
