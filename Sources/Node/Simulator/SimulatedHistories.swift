@@ -31,7 +31,7 @@ struct SimulatedHistories {
     /// Each history with all of its writes.
     private var tips: [History: Copy] = [:]
     private var startCount: UInt64 = 0
-    /// For a restored history, the copy from which it began.
+    /// For a restored history, or one that began from disk images, the copy from which it began.
     private var origins: [History: Copy] = [:]
     private var namedHistories: Set<History> = []
     private var namedCopies: Set<NodeID> = []
@@ -100,12 +100,14 @@ struct SimulatedHistories {
         return copy.length - min(copy.length, storedLength(of: copy.history))
     }
 
-    /// How many writes of `history` some disk has, also in a history that was restored from it.
-    private func storedLength(of history: History) -> UInt64 {
+    /// How many writes of `history` some disk has, also in a history with which it shares them.
+    private func storedLength(of history: History, besides visited: History? = nil) -> UInt64 {
         let direct = copies.values.filter { $0.history == history }.map(\.length)
-        let inherited = origins.filter { $1.history == history }.map {
-            min($1.length, storedLength(of: $0))
+        var relatives = origins.filter { $1.history == history }.map { ($0, $1.length) }
+        if let origin = origins[history] { relatives.append((origin.history, origin.length)) }
+        let shared = relatives.filter { $0.0 != visited }.map {
+            min($1, storedLength(of: $0, besides: history))
         }
-        return (direct + inherited).max() ?? 0
+        return (direct + shared).max() ?? 0
     }
 }

@@ -204,8 +204,9 @@ extension Simulation {
         where !excluded.contains("\(server)") && datastores.histories.copies[server] != nil {
             datastores.histories.name(copyOn: server)
         }
+        // A listed server may have returned from a disk image as an agent.
         for machine in machines where machine.host.isRunning {
-            guard let id = machine.id,
+            guard case .server = machine.disk.datastore, let id = machine.id,
                 id == node || members.contains(id) && !excluded.contains("\(id)")
             else { continue }
             report("\(restorer.name) resets the datastore while it runs on \(machine.name)")

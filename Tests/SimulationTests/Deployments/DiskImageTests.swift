@@ -17,6 +17,14 @@ struct DiskImageTests {
         expectPasses(cluster(.init(.diskImages, 0, choices)), through: .events)
     }
 
+    @Test("A founder's old image joins the server that it has moved to, which has all its writes")
+    func imageOfMovedServer() {
+        expectPasses(
+            Deployment(
+                seed: 11, token: .manualInit, machines: (0..<2).map { Deployment.Machine($0) },
+                events: [.init(.clusterMove, 0), .init(.diskImages, 0, 34)]), through: .events)
+    }
+
     @Test("A damaged server stops and rejoins, and no command takes an intact one meanwhile")
     func damage() { expectPasses(cluster(.init(.damagedData, 0)), through: .events) }
 
