@@ -89,9 +89,8 @@ package enum RestoreStep: Hashable, Sendable {
 
     /// Returns the step to take for `order`.
     ///
-    /// Restore numbers only increase, so no request is handled twice. Of two restores that start at
-    /// the same time, neither stops the other: both detect the conflict and cancel. A machine in
-    /// the middle of its own reset obeys only a completed restore.
+    /// Restore numbers only increase, so no request is handled twice. A machine in the middle of
+    /// its own reset obeys only a completed restore.
     ///
     /// - Parameters:
     ///   - owner: the node that published the request.

@@ -13,7 +13,9 @@ extension RestoreCoordinator {
         let isHandled =
             step == .hold && heldNumber == request.number
             || step == .compare && declined[owner] == request
-        return isHandled ? .ignore : step
+        // Of two restores that start together, neither stops the other, so both time out and cancel.
+        let isRival = step == .hold && run?.stage == .stopping
+        return isHandled || isRival ? .ignore : step
     }
 
     mutating func stepsForRequest(
