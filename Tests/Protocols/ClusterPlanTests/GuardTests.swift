@@ -55,6 +55,13 @@ struct GuardTests: HealthFixture {
         #expect(roster.answering == 0)
     }
 
+    @Test("A server that has not been seen since this node's start is no part of the quorum")
+    mutating func unseenServer() {
+        #expect(roster.obstacle(to: .revoke([Self.node(3)])) == nil)
+        roster.machines[Self.node(2)]?.isObserved = false
+        #expect(roster.obstacle(to: .revoke([Self.node(3)])) == .costsQuorum(Majority(1, of: 3)))
+    }
+
     @Test("A server of another history is reachable, but is no part of the quorum")
     mutating func otherHistory() {
         roster.machines[Self.node(2)]?.isInOtherHistory = true

@@ -69,7 +69,9 @@ extension Roster {
     package func quorum(without excluded: Set<NodeID>) -> Majority? {
         let staying = voters.filter { $0.node.map(excluded.contains) != true }
         guard staying.count < voters.count else { return nil }
-        return Majority(staying.count(where: answers), of: voters.count)
+        // A machine that this node has not seen since its start is only assumed to be here.
+        let seen = staying.filter { $0.node.flatMap { machines[$0] }?.isObserved == true }
+        return Majority(seen.count(where: answers), of: voters.count)
     }
 
     // MARK: - Conditions that several changes share
