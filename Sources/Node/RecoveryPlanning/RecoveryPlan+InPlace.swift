@@ -34,6 +34,13 @@ extension RecoveryPlan {
                         ? "they have a quorum; to repair only this machine, run `edgevpn-swift cluster rejoin`"
                         : "run the command on the server that has the latest intact data"))
         }
+        if state.duties.rivals.contains(where: \.hasQuorum) {
+            risks.append(
+                AdminRisk(
+                    .none,
+                    "another history of the cluster has a quorum, and this restore does not replace it",
+                    fix: "run `edgevpn-swift doctor` to choose between them"))
+        }
         guard !excluded.isEmpty else { return }
         let names = excluded.map(\.printable).joined(separator: ", ")
         steps.append("\(names): not waited for")

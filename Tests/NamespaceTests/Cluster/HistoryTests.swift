@@ -25,6 +25,8 @@ import Testing
 
             try await cluster.heal([nodes[2]])
             for node in nodes { try await node.waitForFinding("alarm") }
+            let again = try await nodes[2].ask(["cluster", "restore", "--dry-run"]).output
+            #expect(again.contains("another history of the cluster has a quorum"), "\(again)")
             let client = try await nodes[1].ask(["cluster", "env"]).output
             #expect(
                 addresses.map { client.contains("//\($0):") } == [true, true, false], "\(client)")
