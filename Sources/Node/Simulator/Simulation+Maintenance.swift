@@ -125,8 +125,11 @@ extension Simulation {
             if cluster == nil { return .failed("this machine is not a server of the cluster") }
         case .checkStopped(let address):
             // The check connects through the mesh, so it cannot reach a revoked machine.
+            let servers = included.filter {
+                if case .server = $0.disk.datastore { true } else { false }
+            }
             if datastores.cutOff != node,
-                included.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address })
+                servers.contains(where: { $0.host.isRunning && $0.node?.ipv4 == address })
             {
                 return .failed("the datastore runs")
             }
