@@ -118,6 +118,12 @@ let cTargets: [Target] = [
     .systemLibrary(
         name: "CNetlink", path: "Sources/C/CNetlink", pkgConfig: "libnl-route-3.0",
         providers: [.apt(["libnl-3-dev", "libnl-route-3-dev"])]),
+    .systemLibrary(
+        name: "CBLAKE2", path: "Sources/C/CBLAKE2", pkgConfig: "libb2",
+        providers: [.apt(["libb2-dev"])]),
+    .systemLibrary(
+        name: "CNGHTTP2", path: "Sources/C/CNGHTTP2", pkgConfig: "libnghttp2",
+        providers: [.apt(["libnghttp2-dev"])]),
     .systemLibrary(name: "CFileSystem", path: "Sources/C/CFileSystem"),
     .systemLibrary(
         name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
@@ -149,9 +155,10 @@ let cTargets: [Target] = [
 
 let modules: [Target] = [
     // Base: values, without I/O
-    module("Base/MeshBase", ["CSodium"]),
+    module(
+        "Base/MeshBase", ["CSodium", .product(name: "DequeModule", package: "swift-collections")]),
     module("Base/NetAddress", ["CInet", "MeshBase"]),
-    module("Base/Cryptography", ["COpenSSL", "CPacketCipher", "CSodium", "MeshBase"]),
+    module("Base/Cryptography", ["CBLAKE2", "COpenSSL", "CPacketCipher", "CSodium", "MeshBase"]),
 
     // Protocols: state machines without I/O that do not import each other
     module("Protocols/WireGuard", values),
@@ -212,7 +219,7 @@ let modules: [Target] = [
     module(
         "Cluster/ClusterHost",
         values + nio + [
-            "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
+            "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
             "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
 
@@ -442,6 +449,7 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),

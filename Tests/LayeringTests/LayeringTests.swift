@@ -6,7 +6,7 @@ private let layers: [String: Int] = [
     "CSodium": -1, "CLinux": -1, "CNetlink": -1, "CPacketCipher": -1, "CInet": -1,
     "CFileSystem": -1, "CProcess": -1, "COpenSSL": -1, "CChecksum": -1, "CYaml": -1,
     "CQRCode": -1, "CZlib": -1, "CLwIP": -1, "CLwIPSystem": -1, "CWebAssets": -1, "CSeccomp": -1,
-    "CSandbox": -1,
+    "CSandbox": -1, "CBLAKE2": -1, "CNGHTTP2": -1,
     "MeshBase": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,

@@ -1,9 +1,10 @@
+import DequeModule
+
 /// A queue that never holds more than `capacity` elements.
 ///
 /// Appending to a full queue drops the oldest element and returns it, so the caller can count it.
 package struct BoundedDeque<Element> {
-    private var storage: [Element] = []
-    private var head = 0
+    private var storage: Deque<Element> = []
     package let capacity: Int
 
     package init(capacity: Int) {
@@ -11,7 +12,7 @@ package struct BoundedDeque<Element> {
         self.capacity = capacity
     }
 
-    package var count: Int { storage.count - head }
+    package var count: Int { storage.count }
     package var isEmpty: Bool { count == 0 }
 
     /// Appends `element` and returns the evicted element, if any.
@@ -22,24 +23,12 @@ package struct BoundedDeque<Element> {
         return dropped
     }
 
-    package mutating func popFirst() -> Element? {
-        guard head < storage.count else { return nil }
-        let element = storage[head]
-        head += 1
-        if head == storage.count || head > capacity {
-            storage.removeFirst(head)
-            head = 0
-        }
-        return element
-    }
+    package mutating func popFirst() -> Element? { storage.popFirst() }
 
-    package mutating func removeAll() {
-        storage.removeAll()
-        head = 0
-    }
+    package mutating func removeAll() { storage.removeAll() }
 
     /// The elements from oldest to newest.
-    package var elements: ArraySlice<Element> { storage[head...] }
+    package var elements: [Element] { Array(storage) }
 }
 
 extension BoundedDeque: Sendable where Element: Sendable {}

@@ -37,17 +37,17 @@ struct BLAKE2sVectorTests {
                 return UInt8(truncatingIfNeeded: sum >> 24)
             }
         }
-        var all = BLAKE2s()
+        var all: [UInt8] = []
         for digestCount in [16, 20, 28, 32] {
             for inputCount in [0, 3, 64, 65, 255, 1024] {
                 let input = sequence(inputCount, seed: UInt32(inputCount))
-                all.update(BLAKE2s.hash(input, outputCount: digestCount))
+                all += BLAKE2s.hash(input, outputCount: digestCount)
                 let key = sequence(digestCount, seed: UInt32(digestCount))
-                all.update(BLAKE2s.hash(input, outputCount: digestCount, key: key))
+                all += BLAKE2s.hash(input, outputCount: digestCount, key: key)
             }
         }
         #expect(
-            all.finalize().hex
+            BLAKE2s.hash(all).hex
                 == "6a411f08ce25adcdfb02aba641451cec53c598b24f4fc787fbdc88797f4c1dfe")
     }
 
@@ -61,32 +61,19 @@ struct BLAKE2sVectorTests {
     /// Expected values: CPython's hashlib over the same 256 inputs.
     @Test("Keyed 16-byte and 32-byte digests match hashlib for inputs up to 255 bytes")
     func keyedLengths() {
-        var full = BLAKE2s()
-        var short = BLAKE2s()
+        var full: [UInt8] = []
+        var short: [UInt8] = []
         for count in 0..<256 {
             let input = (0..<count).map { UInt8($0) }
-            full.update(BLAKE2s.hash(input, key: Array(0..<32)))
-            short.update(BLAKE2s.hash(input, outputCount: 16, key: Array(0..<16)))
+            full += BLAKE2s.hash(input, key: Array(0..<32))
+            short += BLAKE2s.hash(input, outputCount: 16, key: Array(0..<16))
         }
         #expect(
-            full.finalize().hex
+            BLAKE2s.hash(full).hex
                 == "2582f7b18a91f66ef22aa9455384ada69b2590306a6470ee8588df75ee982f02")
         #expect(
-            short.finalize().hex
+            BLAKE2s.hash(short).hex
                 == "a85e30602a24f073fbd46c1c6ed305c0b180224dd385214f9f8e8a0292c4269e")
-    }
-
-    @Test("Incremental hashing gives the same digest for any chunk size")
-    func incrementalHashing() {
-        let input = (0..<300).map { UInt8(truncatingIfNeeded: $0) }
-        let whole = BLAKE2s.hash(input)
-        for size in [1, 7, 63, 64, 65, 128, 299] {
-            var hasher = BLAKE2s()
-            for start in stride(from: 0, to: 300, by: size) {
-                hasher.update(Array(input[start..<min(300, start + size)]))
-            }
-            #expect(hasher.finalize() == whole, "pieces of \(size)")
-        }
     }
 
     /// Expected values: CPython's hmac module over hashlib.blake2s.

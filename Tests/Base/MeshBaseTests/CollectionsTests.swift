@@ -8,13 +8,13 @@ func fullQueueDropsOldest() {
     for number in 1...3 { #expect(queue.append(number) == nil) }
     #expect(queue.append(4) == 1)
     #expect(queue.append(5) == 2)
-    #expect(Array(queue.elements) == [3, 4, 5])
+    #expect(queue.elements == [3, 4, 5])
     #expect(queue.popFirst() == 3)
     #expect(queue.count == 2)
     queue.removeAll()
     #expect(queue.isEmpty && queue.popFirst() == nil)
     #expect(queue.append(6) == nil)
-    #expect(Array(queue.elements) == [6])
+    #expect(queue.elements == [6])
 }
 
 @Test("A bounded queue matches an array model under random operations", arguments: [1, 2, 7])
@@ -31,7 +31,7 @@ func queueBehavesLikeAnArray(capacity: Int) {
             let dropped = model.count > capacity ? model.removeFirst() : nil
             #expect(queue.append(value) == dropped)
         }
-        #expect(Array(queue.elements) == model)
+        #expect(queue.elements == model)
         #expect(queue.count == model.count)
     }
 }

@@ -91,11 +91,14 @@ import Testing
         [0x40] + [name, value].flatMap { [UInt8($0.utf8.count)] + $0.utf8 }
     }
 
+    /// The server's settings, and the headers of a response with status 200.
+    private var start: [UInt8] { frame(4, []) + frame(1, flags: 4, [0x88]) }
+
     /// Has a ping, an unknown frame, a padded and split message, and split trailers.
     private var response: [UInt8] {
         let trailers = field("grpc-status", "0")
         let frames: [[UInt8]] = [
-            frame(4, []), frame(6, Array(1...8)), frame(99, [1]), frame(1, flags: 4, [0x88]),
+            start, frame(6, Array(1...8)), frame(99, [1]),
             frame(0, flags: 8, [1, 0, 0, 0, 0, 2, 8, 0]), frame(0, [7]),
             frame(1, flags: 1, Array(trailers.prefix(4))),
             frame(9, flags: 4, Array(trailers.dropFirst(4))),
@@ -103,72 +106,67 @@ import Testing
         return Array(frames.joined())
     }
 
-    private func outcome(of bytes: [UInt8]) throws -> GRPCCall.Outcome? {
-        var call = GRPCCall(path: "/a", authority: "b", message: [])
-        return try call.receive(bytes)
+    private func session(isStream: Bool = false) throws -> GRPCSession {
+        let session = try GRPCSession()
+        try session.begin(path: "/a", authority: "b", message: [5], isStream: isStream)
+        #expect(session.takeOutput().suffix(15) == frame(0, flags: 1, [0, 0, 0, 0, 1, 5])[...])
+        return session
     }
 
-    @Test("A response may arrive byte by byte, and settings and pings are acknowledged")
+    private func outcome(of bytes: [UInt8]) throws -> GRPCSession.Outcome? {
+        try session().receive(bytes)
+    }
+
+    @Test("A response may arrive in small pieces, and settings and pings are acknowledged")
     func fragments() throws {
-        var call = GRPCCall(path: "/a", authority: "b", message: [])
-        _ = call.takeOutput()
-        let outcomes = try response.compactMap { try call.receive([$0]) }
-        let output = call.takeOutput()
+        let session = try session()
+        // libnghttp2 takes a CONTINUATION header in nine pieces for a flood of such frames.
+        let outcomes = try stride(from: 0, to: response.count, by: 2).compactMap {
+            try session.receive(Array(response.dropFirst($0).prefix(2)))
+        }
         #expect(outcomes == [.response([8, 7])])
-        #expect(output == frame(4, flags: 1, []) + frame(6, flags: 1, Array(1...8)))
+        #expect(session.takeOutput() == frame(4, flags: 1, []) + frame(6, flags: 1, Array(1...8)))
     }
 
-    @Test("A later call uses the next stream, renews the window and ignores the previous stream")
+    @Test("A later call ignores the previous stream, and completes while the server shuts down")
     func laterCall() throws {
-        var first = GRPCCall(path: "/a", authority: "b", message: [])
-        _ = try first.receive(response + frame(3, [0, 0, 0, 0]))
-        _ = first.takeOutput()
-        var second = GRPCCall(path: "/a", authority: "b", message: [], on: first.connection)
-        let output = second.takeOutput()
-        #expect(output.starts(with: [0, 0, 4, 8, 0, 0, 0, 0, 0, 0, 0, 0, 9]))
-        #expect(output.suffix(6) == [3, 0, 0, 0, 0, 0])
-        var trailers = frame(1, flags: 5, field("grpc-status", "14") + field("grpc-message", "no"))
+        let session = try session()
+        _ = try session.receive(response)
+        #expect(session.isOpen)
+        try session.begin(path: "/a", authority: "b", message: [])
+        var trailers = frame(
+            1, flags: 5, [0x88] + field("grpc-status", "14") + field("grpc-message", "no"))
         trailers[8] = 3
         let goAway: [UInt8] = [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0]
-        let outcome = try second.receive(goAway + trailers)
-        #expect(outcome == .failure("no"))
-        #expect(second.connection == nil)
+        let outcome = try session.receive(frame(3, [0, 0, 0, 0]) + goAway + trailers)
+        #expect(outcome == .failure("no") && !session.isOpen)
     }
 
-    @Test("A stream may exceed the response limit, and renews both flow control windows")
-    func stream() throws {
-        var call = GRPCCall(path: "/a", authority: "b", message: [])
-        call.isStream = true
-        _ = call.takeOutput()
+    @Test("Only a stream may exceed the response limit", arguments: [false, true])
+    func stream(isStream: Bool) throws {
+        let session = try session(isStream: isStream)
         let message = [UInt8](repeating: 7, count: 0x3F00)
         let data: [UInt8] = [0, 0x3F, 5, 0, 0, 0, 0, 0, 1] + [0, 0, 0, 0x3F, 0] + message
-        let update = { (stream: UInt8) -> [UInt8] in
-            [0, 0, 4, 8, 0, 0, 0, 0, stream, 0, 0, 0x3F, 5]
+        _ = try session.receive(start)
+        var count = 0
+        while count < 1_100, case .success(nil) = Result(catching: { try session.receive(data) }) {
+            if isStream { try #require(session.takeMessages() == [message]) }
+            count += 1
         }
-        let updates = update(0) + update(1)
-        for _ in 0..<1_100 {
-            let outcome = try call.receive(data)
-            let (messages, output) = (call.takeMessages(), call.takeOutput())
-            try #require(outcome == nil && messages == [message] && output == updates)
-        }
+        #expect(count > 1_000 && (count == 1_100) == isStream)
     }
 
     @Test("A call succeeds only with status 0 and a complete message")
     func failures() throws {
-        let error = field("grpc-status", "14") + field("grpc-message", "no\nleader")
-        #expect(try outcome(of: frame(1, flags: 5, error)) == .failure("no leader"))
+        let error = field("grpc-status", "14") + field("grpc-message", "no\tleader")
+        #expect(try outcome(of: start + frame(1, flags: 5, error)) == .failure("no leader"))
         let malformed: [[UInt8]] = [
-            frame(1, flags: 5, [0x8D]), frame(1, flags: 5, field("grpc-status", "0")),
-            frame(3, [0, 0, 0, 8]), frame(0, flags: 8, [9]), Array("HTTP/1.1 400 Bad".utf8),
+            frame(4, []) + frame(1, flags: 5, [0x8D]),
+            start + frame(1, flags: 5, field("grpc-status", "0")),
+            start + frame(3, [0, 0, 0, 8]), start + frame(0, flags: 8, [9]),
+            Array("HTTP/1.1 400 Bad".utf8),
         ]
         for bytes in malformed { #expect(throws: HostFailure.self) { try outcome(of: bytes) } }
-    }
-
-    @Test("Huffman-coded headers are decoded (RFC 7541, C.4.3)")
-    func huffman() throws {
-        let block = try #require([UInt8](hex: "828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf"))
-        #expect(HPACK.literalFields(in: block) == ["custom-key": "custom-value"])
-        #expect(HPACK.literalFields(in: Array(block.dropLast())) == nil)
     }
 
     @Test("A message survives encoding, and no damaged input traps a decoder")
@@ -183,7 +181,6 @@ import Testing
                     var bytes = original
                     bytes[index] = byte
                     _ = ProtobufMessage(decoding: bytes)
-                    _ = HPACK.literalFields(in: bytes)
                     _ = try? outcome(of: bytes)
                 }
             }

@@ -142,16 +142,16 @@ struct HTTPSClient {
     func call(
         _ path: String, _ message: [UInt8], isRead: Bool = false, limit: Duration,
         receive: (([UInt8]) throws(HostFailure) -> Void)? = nil
-    ) throws(HostFailure) -> GRPCCall.Outcome {
+    ) throws(HostFailure) -> GRPCSession.Outcome {
         try withConnection("h2", isRead: isRead, limit: limit) { connection throws(HostFailure) in
-            var call = GRPCCall(
-                path: path, authority: "\(server.address)", message: message, on: connection.framing
-            )
-            call.isStream = receive != nil
+            let call = try connection.grpcSession()
+            try call.begin(
+                path: path, authority: "\(server.address)", message: message,
+                isStream: receive != nil)
             while true {
                 connection.send(call.takeOutput())
                 let bytes = try connection.receive()
-                let outcome: GRPCCall.Outcome?
+                let outcome: GRPCSession.Outcome?
                 do throws(HostFailure) {
                     outcome = try call.receive(bytes)
                 } catch {
@@ -161,8 +161,7 @@ struct HTTPSClient {
                     for message in call.takeMessages() { try receive(message) }
                 }
                 guard let outcome else { continue }
-                connection.framing = call.connection
-                connection.isReusable = connection.framing != nil
+                connection.isReusable = call.isOpen
                 return outcome
             }
         }

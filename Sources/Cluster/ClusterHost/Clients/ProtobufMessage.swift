@@ -73,8 +73,8 @@ package struct ProtobufMessage: Hashable, Sendable, ExpressibleByDictionaryLiter
     }
 }
 
-/// An integer in groups of seven bits, lowest first, as in Protocol Buffers and HPACK.
-enum Varint {
+/// An integer in groups of seven bits, lowest first, as in Protocol Buffers.
+private enum Varint {
     static func encode(_ value: UInt64) -> [UInt8] {
         let low = UInt8(value & 0x7F)
         return value < 0x80 ? [low] : [low | 0x80] + encode(value >> 7)

@@ -65,8 +65,7 @@ final class TLSConnection {
     let openedAt: BootInstant = SystemClock.boot()
     /// Whether the last request has completed, and the server accepts another.
     var isReusable: Bool = false
-    /// The state of HTTP/2 after the last request.
-    var framing: GRPCCall.Connection?
+    private var grpc: GRPCSession?
     /// Whether a wait has ended without data, as opposed to the server closing the connection.
     private(set) var hasStalled: Bool = false
 
@@ -101,6 +100,14 @@ final class TLSConnection {
     func resume(deadline: BootInstant, interrupt: Int32) {
         (self.deadline, self.interrupt, isReusable) = (deadline, interrupt, false)
         socket.setAcknowledgmentLimit(Self.connectLimit)
+    }
+
+    /// The HTTP/2 state, which lasts as long as the connection.
+    func grpcSession() throws(HostFailure) -> GRPCSession {
+        if let grpc { return grpc }
+        let session = try GRPCSession()
+        grpc = session
+        return session
     }
 
     /// Queues bytes, which ``receive()`` sends once the server is verified.

@@ -1,5 +1,4 @@
 import COpenSSL
-import FoundationEssentials
 
 /// Owns an object that OpenSSL allocated. Objects are not changed once they are shared.
 final class OpenSSLObject: @unchecked Sendable {
@@ -54,28 +53,32 @@ final class OpenSSLObject: @unchecked Sendable {
 enum PEM {
     /// Returns the text without a final line break. K3s hashes this exact layout.
     static func encode(_ der: [UInt8], label: String) -> String {
-        let lines = stride(from: 0, to: der.count, by: 48).map {
-            Data(der.dropFirst($0).prefix(48)).base64EncodedString()
-        }
-        return (["-----BEGIN \(label)-----"] + lines + ["-----END \(label)-----"])
-            .joined(separator: "\n")
+        let memory = BIO_new(BIO_s_mem())
+        defer { BIO_free(memory) }
+        PEM_write_bio(memory, label, "", der, der.count)
+        var text = [UInt8](repeating: 0, count: BIO_ctrl_pending(memory))
+        BIO_read(memory, &text, Int32(text.count))
+        return String(decoding: text.dropLast(), as: UTF8.self)
     }
 
-    /// Returns the content of every complete block whose label ends in `label`.
+    /// Returns the content of the blocks whose label ends in `label`, up to the first damaged block.
     static func decode(_ text: String, label: String) -> [[UInt8]] {
+        let memory = BIO_new(BIO_s_mem())
+        defer { BIO_free(memory) }
+        BIO_write(memory, text, Int32(clamping: text.utf8.count))
+        // The end of the text is an error too, which a later TLS call would take for its own.
+        defer { ERR_clear_error() }
         var blocks: [[UInt8]] = []
-        var base64: String?
-        for line in text.split(whereSeparator: \.isNewline) {
-            if line.hasPrefix("-----BEGIN ") {
-                base64 = line.hasSuffix(" \(label)-----") ? "" : nil
-            } else if line.hasPrefix("-----END ") {
-                if let data = base64.flatMap({ Data(base64Encoded: $0) }) {
-                    blocks.append(Array(data))
-                }
-                base64 = nil
-            } else {
-                base64? += line
+        var name: UnsafeMutablePointer<CChar>?
+        var header: UnsafeMutablePointer<CChar>?
+        var (bytes, count): (UnsafeMutablePointer<UInt8>?, Int) = (nil, 0)
+        while PEM_read_bio(memory, &name, &header, &bytes, &count) == 1 {
+            if let name, " \(String(cString: name))".hasSuffix(" \(label)") {
+                blocks.append(Array(UnsafeBufferPointer(start: bytes, count: count)))
             }
+            CRYPTO_free(name, nil, 0)
+            CRYPTO_free(header, nil, 0)
+            CRYPTO_clear_free(bytes, count, nil, 0)
         }
         return blocks
     }
