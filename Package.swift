@@ -170,14 +170,15 @@ let modules: [Target] = [
     module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
     module("Protocols/Ledger", values),
     module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
-    module("Protocols/ClusterPlan", values),
     module("Protocols/Pairing", values),
     module("Protocols/Proxy", ["MeshBase", "NetAddress"]),
 
-    // Node: the node as a value, its options and its simulator, without I/O
+    // Cluster: the roster, its guard and the datastore's next step, without I/O
+    module("Cluster/ClusterPlan", values),
+
+    // Node: the node as a value, and its options, without I/O
     module("Node/MeshNode", values + cores),
     module("Node/RecoveryPlanning", values + cores + ["MeshNode"]),
-    module("Node/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
     module("Node/YAML", ["CYaml", "MeshBase"]),
     module(
         "Node/Configuration",
@@ -186,6 +187,9 @@ let modules: [Target] = [
         "Node/PolicyFile",
         values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
     module("Node/Kairos", ["Configuration", "Consensus", "MeshBase", "MeshNode", "YAML"]),
+
+    // Simulation: the second interpreter of a node, without I/O
+    module("Simulation/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
 
     // Platform: Linux
     module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
@@ -215,9 +219,9 @@ let modules: [Target] = [
         ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Proxy", "Transport", logging]),
     module("Services/WebPage", values + ["CWebAssets", "HTTPAPI", "LinuxIO"], exclude: ["Assets"]),
 
-    // Cluster: the datastore drivers
+    // Datastores: their drivers
     module(
-        "Cluster/ClusterHost",
+        "Datastores/ClusterHost",
         values + nio + [
             "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
             "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
@@ -259,28 +263,28 @@ let modules: [Target] = [
             "PortForwarding", "ProcessSupport", "Proxy", "Runtime", "Storage", logging,
         ]),
 
-    // Tools: the command, and what only the command uses
+    // CLI: the command, and what only the command uses
     module(
-        "Tools/Tunnel",
+        "CLI/Tunnel",
         values + [
             "Configuration", "DataPlane", "HostNetwork", "LinuxIO", "ProcessSupport",
             "WireGuard",
         ]),
     module(
-        "Tools/Demo",
+        "CLI/Demo",
         [
             "ClusterPlan", "Configuration", "Consensus", "DNS", "HTTPAPI", "LinuxIO",
             "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
         ]),
     module(
-        "Tools/Installer",
+        "CLI/Installer",
         [
             "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
             "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
             "YAML",
         ]),
     module(
-        "Tools/Administration",
+        "CLI/Administration",
         [
             "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
             "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
@@ -288,7 +292,7 @@ let modules: [Target] = [
             "RecoveryPlanning",
         ]),
     module(
-        "Tools/Enrollment",
+        "CLI/Enrollment",
         [
             "Administration",
             "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
@@ -297,20 +301,20 @@ let modules: [Target] = [
             "Storage", "YAML",
         ]),
     module(
-        "Tools/SupportReport",
+        "CLI/SupportReport",
         [
             "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
             "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage", "YAML",
         ]),
-    module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
+    module("CLI/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
     module(
-        "Tools/NodeClient",
+        "CLI/NodeClient",
         [
             "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
             "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
         ]),
     module(
-        "Tools/SavedMeshes",
+        "CLI/SavedMeshes",
         values + [
             "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
             "MeshNode", "NodeClient", "Operations", "ProcessSupport", "RecoveryPlanning",
@@ -327,7 +331,7 @@ let programs: [Target] = [
             "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
             "Simulator",
             "Storage", "SupportReport", "Tunnel", "YAML", arguments,
-        ], path: "Sources/Tools/edgevpn-swift",
+        ], path: "Sources/CLI/edgevpn-swift",
         swiftSettings: optimization(for: "edgevpn-swift"), linkerSettings: [hardenedLinking]),
 
     .executableTarget(

@@ -31,11 +31,12 @@ private let layers: [String: Int] = [
 
 /// The folders of Sources, lowest first.
 private let groupOrder: [String] = [
-    "C", "Base", "Protocols", "Node", "Platform", "Services", "Cluster", "Daemon", "Tools",
+    "C", "Base", "Protocols", "Cluster", "Node", "Simulation", "Platform", "Services", "Datastores",
+    "Daemon", "CLI",
 ]
 
 /// The groups whose code does no I/O.
-private let pureGroups: Set<String> = ["Base", "Protocols", "Node"]
+private let pureGroups: Set<String> = ["Base", "Protocols", "Cluster", "Node", "Simulation"]
 
 /// Targets whose outcome depends on their inputs alone.
 private let cores = layers.filter { (0...3).contains($0.value) && $0.key != "LinuxIO" }.keys

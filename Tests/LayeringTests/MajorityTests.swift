@@ -6,9 +6,9 @@ struct MajorityTests {
     @Test(
         "Only the roster computes a majority of servers",
         arguments: [
-            "Sources/Protocols/ClusterPlan", "Sources/Node/MeshNode/Cluster",
+            "Sources/Cluster/ClusterPlan", "Sources/Node/MeshNode/Cluster",
             "Sources/Node/MeshNode/Status",
-            "Sources/Node/RecoveryPlanning", "Sources/Cluster", "Sources/Daemon", "Sources/Tools",
+            "Sources/Node/RecoveryPlanning", "Sources/Datastores", "Sources/Daemon", "Sources/CLI",
         ])
     func arithmetic(folder: String) throws {
         let halving = /\* 2 [<>]|[<>]=? [\w.()]+ \/ 2\b|\/ 2 \+ 1/

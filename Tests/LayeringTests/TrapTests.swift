@@ -9,7 +9,7 @@ import Testing
 @Suite("Untrusted input cannot cause a trap")
 struct TrapTests {
     private static let sources = SourceTree.files(in: "Sources", suffixes: [".swift"])
-        .filter { !$0.hasPrefix("Sources/Node/Simulator/") }
+        .filter { !$0.hasPrefix("Sources/Simulation/Simulator/") }
 
     @Test("Product code has no force unwraps, try! or as!")
     func noForceUnwrapsOrCasts() throws {

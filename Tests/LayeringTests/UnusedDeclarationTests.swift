@@ -34,7 +34,8 @@ import Testing
         let declaration = try Regex(
             #"\b(func|var|let|struct|class|enum|protocol|typealias) (\w+)"#)
         for path in SourceTree.files(in: "Sources", suffixes: [".swift"]) {
-            let uses = path.hasPrefix("Sources/Node/Simulator/") ? usesOfSimulator : usesOfProduct
+            let uses =
+                path.hasPrefix("Sources/Simulation/Simulator/") ? usesOfSimulator : usesOfProduct
             for (number, line) in try Self.lines(path).enumerated() {
                 // Matching is slow, and most lines contain no name that occurs only once.
                 guard Self.words(line).contains(where: { uses[$0] == 1 }) else { continue }
