@@ -189,7 +189,10 @@ let modules: [Target] = [
     module("Node/Kairos", ["Configuration", "Consensus", "MeshBase", "MeshNode", "YAML"]),
 
     // Simulation: the second interpreter of a node, without I/O
-    module("Simulation/Simulator", values + cores + ["MeshNode", "RecoveryPlanning"]),
+    module("Simulation/SimulationSupport", ["Consensus", "MeshBase"]),
+    module(
+        "Simulation/Simulator",
+        values + cores + ["MeshNode", "RecoveryPlanning", "SimulationSupport"]),
 
     // Platform: Linux
     module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
@@ -353,21 +356,23 @@ let programs: [Target] = [
 ]
 
 /// SimulationTests and NamespaceTests cover these modules.
-let testedOnlyInSystem: Set<String> = ["Simulator", "DNSService", "BridgedSockets"]
+let testedOnlyInSystem: Set<String> = [
+    "Simulator", "SimulationSupport", "DNSService", "BridgedSockets",
+]
 
 /// What a module's tests need in addition to the module and everything that it depends on.
 let testDependencies: [String: [Target.Dependency]] = [
     "AccessPolicy": ["AccessFixtures"],
     "Administration": ["Simulator"],
     "ClusterHost": ["ClusterHostProbe"],
-    "Consensus": ["Simulator"],
+    "Consensus": ["SimulationSupport"],
     "Cryptography": ["NetAddress", "WireGuard"],
     "DNS": ["CAllocationCounter"],
     "DataPlane": ["AccessFixtures", "CAllocationCounter", "CRefusingDevice"],
     "LinuxIO": ["Cryptography"],
     "MeshNode": ["Simulator"],
     "Operations": ["Daemon", "Simulator"],
-    "Storage": ["Consensus", "Simulator"],
+    "Storage": ["Consensus", "SimulationSupport"],
 ]
 
 /// The tests of Sources/Group/Name are in Tests/Group/NameTests.

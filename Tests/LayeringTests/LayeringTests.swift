@@ -14,7 +14,7 @@ private let layers: [String: Int] = [
     "AccessPolicy": 2,
     "MeshNode": 3, "LinuxIO": 3, "YAML": 3,
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4, "HTTPAPI": 4,
-    "RecoveryPlanning": 4,
+    "RecoveryPlanning": 4, "SimulationSupport": 4,
     "HostNetwork": 5, "Simulator": 5, "ProcessSupport": 5,
     "DNSService": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
     "WebPage": 6,

@@ -78,7 +78,7 @@ struct TidyTests {
             // Tests/CommandTests and Tests/NamespaceTests run the program.
             "edgevpn-swift",
             // Tests/SimulationTests runs the simulator.
-            "Simulator",
+            "Simulator", "SimulationSupport",
             // Tests/NamespaceTests runs these inside network namespaces.
             "DNSService", "BridgedSockets",
         ]

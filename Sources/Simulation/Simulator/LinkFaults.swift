@@ -1,3 +1,5 @@
+import SimulationSupport
+
 /// What a link between two state machines does to their messages.
 struct LinkFaults {
     /// 0...1: the probabilities that a message is lost, and that it arrives twice.

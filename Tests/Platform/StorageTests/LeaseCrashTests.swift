@@ -1,7 +1,7 @@
 import Consensus
 import MeshBase
 import Prerequisites
-import Simulator
+import SimulationSupport
 import Storage
 import Testing
 
@@ -10,7 +10,7 @@ import Testing
 @Suite("A lease voter that crashes at every step", .needsReleaseBuild)
 struct LeaseCrashTests {
     private struct VoterRun {
-        static let node = FoundingSimulation.node(0)
+        static let node = NodeID.numbered(0)
         let records: RegisterFile
         let voters: AtomicFile
         var board: LeaseManager

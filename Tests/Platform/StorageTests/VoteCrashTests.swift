@@ -1,7 +1,7 @@
 import Consensus
 import MeshBase
 import Prerequisites
-import Simulator
+import SimulationSupport
 import Storage
 import Testing
 
@@ -58,7 +58,7 @@ struct VoteCrashTests {
     /// One run of the voter, from loading its disk until a failure.
     struct VoterRun {
         static let policy = GenesisPolicy(voterLimit: 3)
-        static let voter = FoundingSimulation.node(0)
+        static let voter = NodeID.numbered(0)
         let register: RegisterFile
         var founding: Founding
         var random = SeededGenerator(seed: 1)
@@ -113,7 +113,7 @@ struct VoteCrashTests {
         }
     }
 
-    private static let rivals = [FoundingSimulation.node(1), FoundingSimulation.node(2)]
+    private static let rivals = [NodeID.numbered(1), NodeID.numbered(2)]
 
     private static func ballot(_ round: UInt32, _ rival: Int) -> Ballot {
         Ballot(round: round, node: rivals[rival])

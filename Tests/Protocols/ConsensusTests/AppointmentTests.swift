@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 @Suite("Appointments by the owner key")

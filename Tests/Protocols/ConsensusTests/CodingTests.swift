@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 @Suite("Bootstrap message encoding and Paxos roles")

@@ -2,7 +2,7 @@ import Consensus
 import Cryptography
 import MeshBase
 import Prerequisites
-import Simulator
+import SimulationSupport
 import Testing
 
 /// Bootstrap consensus on a reliable network.

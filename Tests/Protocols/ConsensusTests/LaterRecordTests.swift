@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 /// Records and messages with fields of a later release.

@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 @Suite("Nodes that request a free lease at the same time")

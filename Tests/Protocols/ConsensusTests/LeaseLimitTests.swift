@@ -1,7 +1,7 @@
 import Consensus
 import MeshBase
 import Prerequisites
-import Simulator
+import SimulationSupport
 import Testing
 
 /// The founder is the only voter. Machine 1 is an honest agent, and the others are malicious.

@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 
 /// Lease managers whose messages arrive at once, and in order. Machine 0 is the founder.
 struct LeaseMesh {

@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 @Suite("Queries for lease voter changes")

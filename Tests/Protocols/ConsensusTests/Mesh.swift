@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 
 /// A small mesh with a lossless network and one clock, for step-by-step tests.
 struct Mesh {

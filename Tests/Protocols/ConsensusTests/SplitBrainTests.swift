@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 /// Two groups each bootstrapped a cluster, and the operator keeps one.

@@ -1,6 +1,6 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 import Testing
 
 /// Machines 0 to 2 run a cluster. Machine 7 has rebuilt it in generation 9, out of their reach.

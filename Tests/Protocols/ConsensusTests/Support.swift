@@ -1,8 +1,8 @@
 import Consensus
 import MeshBase
-import Simulator
+import SimulationSupport
 
-func nodeID(_ number: Int) -> NodeID { FoundingSimulation.node(number) }
+func nodeID(_ number: Int) -> NodeID { NodeID.numbered(number) }
 
 /// The admin key of the tests.
 let testRoot = nodeID(999)

@@ -1,6 +1,7 @@
 import ClusterPlan
 import Consensus
 import MeshBase
+import SimulationSupport
 
 /// Checks the bootstrap invariants with full knowledge of the simulation. The invariants are
 /// numbered as in docs/development/protocols/founding.md.

@@ -1,5 +1,6 @@
 import Consensus
 import MeshBase
+import SimulationSupport
 
 /// The machines and faults of a bootstrap simulation.
 package struct FoundingScenario: Sendable {

@@ -1,6 +1,7 @@
 import ClusterPlan
 @_spi(Simulation) import Consensus
 import MeshBase
+import SimulationSupport
 
 /// Fault injection and recovery.
 extension FoundingSimulation {

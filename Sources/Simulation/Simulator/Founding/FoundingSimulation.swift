@@ -3,6 +3,7 @@ import Consensus
 import Cryptography
 import MeshBase
 import MeshNode
+import SimulationSupport
 
 /// A deterministic simulation of the bootstrap and planner state machines, with a virtual network,
 /// clocks, disks and datastores.
@@ -78,11 +79,7 @@ package final class FoundingSimulation {
         }
     }
 
-    /// Returns the node ID for an identity number.
-    package static func node(_ number: Int) -> NodeID {
-        NodeID(
-            Bytes32(word0: UInt64(number + 1) << 32, word1: 0, word2: 0, word3: UInt64(number)))
-    }
+    static func node(_ number: Int) -> NodeID { .numbered(number) }
 
     static func number(of node: NodeID) -> Int { Int(node.bytes.prefix64 >> 32) - 1 }
 

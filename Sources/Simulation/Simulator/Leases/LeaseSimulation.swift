@@ -1,5 +1,6 @@
 @_spi(Simulation) import Consensus
 import MeshBase
+import SimulationSupport
 
 /// A deterministic simulation of lease boards with a virtual network, clocks and disks, and of jobs
 /// that compete for one lease. Time is in simulated milliseconds. The last machine is not a server

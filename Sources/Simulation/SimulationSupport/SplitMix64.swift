@@ -34,10 +34,12 @@ package struct SplitMix64: RandomNumberGenerator {
 
 extension RandomNumberGenerator {
     /// Draws a number in 0..<1.
-    mutating func fraction() -> Double { Double(next() >> 11) / 9_007_199_254_740_992 }
+    @inlinable
+    package mutating func fraction() -> Double { Double(next() >> 11) / 9_007_199_254_740_992 }
 
     /// Draws nothing for a probability of zero.
-    mutating func chance(_ probability: Double) -> Bool {
+    @inlinable
+    package mutating func chance(_ probability: Double) -> Bool {
         probability > 0 && fraction() < probability
     }
 }
