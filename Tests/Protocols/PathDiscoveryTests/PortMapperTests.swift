@@ -156,6 +156,16 @@ func silentRestart() throws {
     #expect(bench.sent().isEmpty, "its clock goes as ours does")
 }
 
+@Test("A restart within a second of the mapping is detected although the epoch is rounded up")
+func roundedEpoch() throws {
+    var bench = Bench()
+    bench.receive(pcpResponse(to: try #require(bench.sent().first), epoch: 2))
+    bench.actions = []
+    bench.now = bench.now + .milliseconds(14_900)
+    bench.receive(bytes("02800000 00000000 0000000f 000000000000000000000000"))
+    #expect(bench.sent().count == 1)
+}
+
 /// The restart takes longer than the retransmissions.
 @Test("The mapper retries as soon as an offline gateway announces itself")
 func returningGateway() throws {

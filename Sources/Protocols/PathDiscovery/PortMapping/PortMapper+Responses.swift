@@ -85,7 +85,8 @@ extension PortMapper {
         }
         let ours = (now - former.receivedAt).inSeconds
         let theirs = Double(value) - Double(former.value)
-        let isYounger = (now - mapping.madeAt).inSeconds >= Double(value)
+        // A gateway counts whole seconds of its clock, so the value can exceed its age by one.
+        let isYounger = (now - mapping.madeAt).inSeconds + 1 > Double(value)
         guard
             isYounger || theirs < -1 || theirs + 2 < ours * 15 / 16 || ours + 2 < theirs * 15 / 16
         else { return }
