@@ -60,6 +60,10 @@ struct GuardTests: HealthFixture {
         #expect(roster.obstacle(to: .revoke([Self.node(3)])) == nil)
         roster.machines[Self.node(2)]?.isObserved = false
         #expect(roster.obstacle(to: .revoke([Self.node(3)])) == .costsQuorum(Majority(1, of: 3)))
+        let unseen = Obstacle.notReady([Remedy.Machine(Self.node(2), name: "n2")])
+        #expect(roster.obstacle(to: .leave) == unseen)
+        roster.machines[Self.node(3)]?.presence = .silent
+        #expect(roster.obstacle(to: .forget(Self.node(3))) == unseen)
     }
 
     @Test("A server of another history is reachable, but is no part of the quorum")

@@ -69,12 +69,23 @@ extension Roster {
     package func quorum(without excluded: Set<NodeID>) -> Majority? {
         let staying = voters.filter { $0.node.map(excluded.contains) != true }
         guard staying.count < voters.count else { return nil }
-        // A machine that this node has not seen since its start is only assumed to be here.
-        let seen = staying.filter { $0.node.flatMap { machines[$0] }?.isObserved == true }
-        return Majority(seen.count(where: answers), of: voters.count)
+        return Majority(staying.count { answers($0) && isSeen($0) }, of: voters.count)
     }
 
     // MARK: - Conditions that several changes share
+
+    /// A machine that this node has not seen since its start is only assumed to be here.
+    private func isSeen(_ member: Member) -> Bool {
+        member.node.flatMap { machines[$0] }?.isObserved == true
+    }
+
+    /// Lists the unseen servers, if `servers` have no majority without them.
+    private func assumedMajority(of servers: [Member]) -> Obstacle? {
+        let responding = servers.filter(answers)
+        let unseen = responding.filter { !isSeen($0) }.compactMap(\.node)
+        let isProven = Majority(responding.count - unseen.count, of: servers.count).isMet
+        return unseen.isEmpty || isProven ? nil : .notReady(unseen.map(named))
+    }
 
     private var splitBrain: Obstacle? { split == .none ? nil : .splitBrain }
 
@@ -140,6 +151,7 @@ extension Roster {
         var current = self
         current.members.removeAll { $0.isRemovedElsewhere && !answers($0) }
         return current.leaveBlocker(among: current.findings).map { .blocked(by: $0) }
+            ?? assumedMajority(of: current.voters.filter { $0.node != node && !isDeparting($0) })
     }
 
     private var rejoinObstacle: Obstacle? {
@@ -160,8 +172,9 @@ extension Roster {
         guard machines[id]?.state ?? .unreachable == .unreachable else {
             return .online(named(id), first: retirement(of: id))
         }
-        guard isServer || agents.contains(where: { $0.node == id }), !hasQuorum else { return nil }
-        return .noQuorum(Majority(responding, of: voters.count))
+        guard isServer || agents.contains(where: { $0.node == id }) else { return nil }
+        return hasQuorum
+            ? assumedMajority(of: voters) : .noQuorum(Majority(responding, of: voters.count))
     }
 
     private var moveObstacle: Obstacle? {

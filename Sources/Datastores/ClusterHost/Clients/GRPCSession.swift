@@ -35,7 +35,7 @@ package final class GRPCSession {
         guard nghttp2_session_client_new(&session, callbacks, owner) == 0 else {
             throw HostFailure("out of memory")
         }
-        // With the default window of 64 KiB, a snapshot would wait for a round trip after each.
+        // With the default window of 64 KiB, a snapshot would be limited to 64 KiB per round trip.
         let window = Int32(HTTPSClient.responseLimit)
         let settings = [
             (NGHTTP2_SETTINGS_ENABLE_PUSH, 0), (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, window),

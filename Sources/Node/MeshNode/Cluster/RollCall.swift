@@ -50,7 +50,8 @@ extension Node {
         let (own, rivals) = knownClusters
         let machines = ([own] + rivals).flatMap(\.servers) + cluster.servers + cluster.leases.voters
         cluster.rollCall.begin(
-            Set(machines + others).filter { members[$0]?.isPresent == true }, at: context.now.boot)
+            Set(machines + others).filter { members[$0]?.mayBePresent == true },
+            at: context.now.boot)
         runRollCall()
     }
 
