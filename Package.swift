@@ -16,8 +16,9 @@ let optimizedForSpeed: Set<String> = [
 
 /// The modules that handle every control message or log line, or pass packets to system calls.
 let optimizedForSize: Set<String> = [
-    "Kademlia", "PathDiscovery", "Membership", "AdminLog", "Ledger", "Consensus", "ClusterPlan",
-    "Proxy", "MeshNode", "Simulator", "Storage", "Runtime", "LinuxIO", "Transport",
+    "Kademlia", "PathDiscovery", "Membership", "AdminLog", "Ledger", "Bootstrap", "Leases",
+    "ClusterModel", "ClusterControl", "Proxy", "MeshNode", "Simulator", "Storage", "Runtime",
+    "LinuxIO", "Transport",
     "BridgedSockets", "PortForwarding", "Sandbox", "ProcessSupport",
 ]
 
@@ -49,7 +50,8 @@ func tests(_ path: String, _ dependencies: [Target.Dependency], exclude: [String
     let name = String(path.split(separator: "/").last ?? "")
     let level: [String] = optimizedTests.contains(name) ? [] : ["-Onone"]
     return .testTarget(
-        name: name, dependencies: dependencies + ["Prerequisites", "StateComparison"],
+        name: name,
+        dependencies: dependencies + ["CoreInputs", "Prerequisites", "StateComparison"],
         path: "Tests/\(path)", exclude: exclude,
         // A separate job for the module would expand every macro again.
         swiftSettings: settings + [.unsafeFlags(["-no-emit-module-separately-wmo"] + level)])
@@ -72,7 +74,8 @@ func testProgram(_ name: String, _ dependencies: [Target.Dependency]) -> Target 
 /// Entry points for `.scripts/fuzz`, in a folder of Tests/FuzzTests.
 func fuzzing(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(
-        name: "\(folder)Fuzzing", dependencies: dependencies + ["FuzzInput", "StateComparison"],
+        name: "\(folder)Fuzzing",
+        dependencies: dependencies + ["CoreInputs", "FuzzInput", "StateComparison"],
         path: "Tests/FuzzTests/\(folder)", swiftSettings: optimization(for: "\(folder)Fuzzing"))
 }
 
@@ -106,8 +109,8 @@ let arguments = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser")
 
 let cores: [Target.Dependency] = [
-    "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan", "AdminLog", "AccessPolicy",
+    "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Voting", "Bootstrap",
+    "Leases", "ClusterModel", "ClusterControl", "AdminLog", "AccessPolicy",
 ]
 
 /// System libraries and shims.
@@ -159,6 +162,7 @@ let modules: [Target] = [
         "Base/MeshBase", ["CSodium", .product(name: "DequeModule", package: "swift-collections")]),
     module("Base/NetAddress", ["CInet", "MeshBase"]),
     module("Base/Cryptography", ["CBLAKE2", "COpenSSL", "CPacketCipher", "CSodium", "MeshBase"]),
+    module("Base/Voting", ["Cryptography", "MeshBase"]),
 
     // Protocols: state machines without I/O that do not import each other
     module("Protocols/WireGuard", values),
@@ -169,12 +173,14 @@ let modules: [Target] = [
     module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
     module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
     module("Protocols/Ledger", values),
-    module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
+    module("Protocols/Bootstrap", ["Cryptography", "MeshBase", "Voting"]),
+    module("Protocols/Leases", ["Cryptography", "MeshBase", "Voting"]),
     module("Protocols/Pairing", values),
     module("Protocols/Proxy", ["MeshBase", "NetAddress"]),
 
     // Cluster: the roster, its guard and the datastore's next step, without I/O
-    module("Cluster/ClusterPlan", values),
+    module("Cluster/ClusterModel", values),
+    module("Cluster/ClusterControl", values + ["ClusterModel"]),
 
     // Node: the node as a value, and its options, without I/O
     module("Node/MeshNode", values + cores),
@@ -182,14 +188,14 @@ let modules: [Target] = [
     module("Node/YAML", ["CYaml", "MeshBase"]),
     module(
         "Node/Configuration",
-        values + ["ClusterPlan", "MeshNode", "PathDiscovery", "YAML", logging]),
+        values + ["ClusterModel", "MeshNode", "PathDiscovery", "YAML", logging]),
     module(
         "Node/PolicyFile",
         values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
-    module("Node/Kairos", ["Configuration", "Consensus", "MeshBase", "MeshNode", "YAML"]),
+    module("Node/Kairos", ["Configuration", "Bootstrap", "MeshBase", "MeshNode", "YAML"]),
 
     // Simulation: the second interpreter of a node, without I/O
-    module("Simulation/SimulationSupport", ["Consensus", "MeshBase"]),
+    module("Simulation/SimulationSupport", ["MeshBase", "Voting"]),
     module(
         "Simulation/Simulator",
         values + cores + ["MeshNode", "RecoveryPlanning", "SimulationSupport"]),
@@ -214,7 +220,7 @@ let modules: [Target] = [
     module(
         "Services/PortForwarding",
         [
-            "ClusterPlan", "Configuration", "DNS", "LinuxIO", "MeshBase", "NetAddress",
+            "ClusterModel", "Configuration", "DNS", "LinuxIO", "MeshBase", "NetAddress",
             "ProcessSupport", "Proxy", "Storage", "Transport", logging,
         ]),
     module(
@@ -226,7 +232,7 @@ let modules: [Target] = [
     module(
         "Datastores/ClusterHost",
         values + nio + [
-            "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterPlan", "Configuration", "LinuxIO",
+            "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterModel", "Configuration", "LinuxIO",
             "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
 
@@ -255,7 +261,7 @@ let modules: [Target] = [
     module(
         "Daemon/Sandbox",
         values + [
-            "CSandbox", "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HTTPAPI",
+            "CSandbox", "ClusterHost", "ClusterModel", "Configuration", "Daemon", "HTTPAPI",
             "HostNetwork", "LinuxIO", "Operations", "ProcessSupport", "Runtime", "Storage",
             logging,
         ]),
@@ -276,21 +282,21 @@ let modules: [Target] = [
     module(
         "CLI/Demo",
         [
-            "ClusterPlan", "Configuration", "Consensus", "DNS", "HTTPAPI", "LinuxIO",
+            "ClusterModel", "Configuration", "Bootstrap", "DNS", "HTTPAPI", "LinuxIO",
             "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
         ]),
     module(
         "CLI/Installer",
         [
-            "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
+            "ClusterHost", "ClusterModel", "Configuration", "Daemon", "HostNetwork", "Kairos",
             "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
             "YAML",
         ]),
     module(
         "CLI/Administration",
         [
-            "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-            "AccessPolicy", "ClusterHost", "ClusterPlan", "LinuxIO", "NetAddress", "PolicyFile",
+            "AdminLog", "Configuration", "Bootstrap", "Cryptography", "HTTPAPI", "Ledger",
+            "AccessPolicy", "ClusterHost", "ClusterModel", "LinuxIO", "NetAddress", "PolicyFile",
             "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
             "RecoveryPlanning",
         ]),
@@ -298,7 +304,7 @@ let modules: [Target] = [
         "CLI/Enrollment",
         [
             "Administration",
-            "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
+            "CQRCode", "Configuration", "Bootstrap", "Cryptography", "DNS", "Daemon", "HTTPAPI",
             "HostNetwork", "Installer", "Kairos", "Ledger", "LinuxIO", "Membership", "MeshBase",
             "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
             "Storage", "YAML",
@@ -314,7 +320,7 @@ let modules: [Target] = [
         "CLI/NodeClient",
         [
             "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
-            "ClusterPlan", "Cryptography", "Operations", "ProcessSupport",
+            "ClusterModel", "Cryptography", "Operations", "ProcessSupport",
         ]),
     module(
         "CLI/SavedMeshes",
@@ -355,32 +361,49 @@ let programs: [Target] = [
         swiftSettings: optimization(for: "mesh-client")),
 ]
 
-/// SimulationTests and NamespaceTests cover these modules.
-let testedOnlyInSystem: Set<String> = [
-    "Simulator", "SimulationSupport", "DNSService", "BridgedSockets",
+/// The tests of other modules, SimulationTests and NamespaceTests cover these modules.
+let testedIndirectly: Set<String> = [
+    "Voting", "Simulator", "SimulationSupport", "DNSService", "BridgedSockets",
+]
+
+/// Each target costs seconds to build, so modules with few tests share one.
+let sharedTestTargets: [String: String] = [
+    "YAML": "Configuration", "ProcessSupport": "LinuxIO", "EdgeVPN": "Daemon",
+    "Installer": "Tool", "Demo": "Tool", "Enrollment": "Tool", "SimulationRunner": "Tool",
+    "SupportReport": "Tool", "Tunnel": "Tool",
 ]
 
 /// What a module's tests need in addition to the module and everything that it depends on.
 let testDependencies: [String: [Target.Dependency]] = [
     "AccessPolicy": ["AccessFixtures"],
     "Administration": ["Simulator"],
-    "ClusterHost": ["ClusterHostProbe"],
-    "Consensus": ["SimulationSupport"],
+    "ClusterHost": ["ClusterControl", "ClusterHostProbe"],
+    "Bootstrap": ["Leases", "SimulationSupport"],
+    "Leases": ["SimulationSupport"],
+    "ClusterControl": ["ClusterFixtures"],
+    "ClusterModel": ["ClusterFixtures"],
     "Cryptography": ["NetAddress", "WireGuard"],
     "DNS": ["CAllocationCounter"],
     "DataPlane": ["AccessFixtures", "CAllocationCounter", "CRefusingDevice"],
     "LinuxIO": ["Cryptography"],
     "MeshNode": ["Simulator"],
     "Operations": ["Daemon", "Simulator"],
-    "Storage": ["Consensus", "SimulationSupport"],
+    "Storage": ["Bootstrap", "Leases", "Voting", "SimulationSupport"],
 ]
 
 /// The tests of Sources/Group/Name are in Tests/Group/NameTests.
-let moduleTests: [Target] = modules.filter { !testedOnlyInSystem.contains($0.name) }.map { module in
-    tests(
-        "\((module.path ?? "").dropFirst("Sources/".count))Tests",
+let moduleTests: [Target] = Dictionary(
+    grouping: modules.filter { !testedIndirectly.contains($0.name) }
+) { module in
+    let group = (module.path ?? "").split(separator: "/")[1]
+    return "\(group)/\(sharedTestTargets[module.name] ?? module.name)Tests"
+}.sorted { $0.key < $1.key }.map { path, tested in
+    let needed = tested.flatMap { module in
         [.byName(name: module.name)] + module.dependencies
-            + testDependencies[module.name, default: []])
+            + testDependencies[module.name, default: []]
+    }
+    var listed: Set<String> = []
+    return tests(path, needed.filter { listed.insert("\($0)").inserted })
 }
 
 let systemTests: [Target] = [
@@ -423,12 +446,14 @@ let systemTests: [Target] = [
 let testSupport: [Target] = [
     testLibrary("Prerequisites"),
     testLibrary("StateComparison"),
+    testLibrary("CoreInputs", ["MeshBase"]),
+    testLibrary("ClusterFixtures", values + ["ClusterModel"]),
     testLibrary("AccessFixtures", ["AccessPolicy", "MeshBase", "NetAddress"]),
-    testLibrary("Sabotage", values + ["Consensus", "Ledger", "Membership", "MeshNode"]),
+    testLibrary("Sabotage", values + ["Bootstrap", "Voting", "Ledger", "Membership", "MeshNode"]),
     testLibrary("CAllocationCounter"),
     testLibrary("CRefusingDevice"),
     testLibrary("CTestProcess"),
-    testProgram("ClusterHostProbe", values + ["ClusterHost", "ClusterPlan"]),
+    testProgram("ClusterHostProbe", values + ["ClusterHost", "ClusterModel"]),
     testProgram("DaemonReplay", ["DaemonFuzzing", "FuzzInput"]),
     testProgram(
         "HostileMember", values + ["Membership", "MeshNode", "WireGuard", "LinuxIO", "Sabotage"]),

@@ -169,7 +169,9 @@ enum Micro {
             initiator.setPeer(
                 TunnelPeerConfiguration(publicKey: ours.publicKey, endpoint: address))
             var actions: [TunnelAction] = []
-            initiator.connect(ours.publicKey, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                initiator.connect(ours.publicKey, &$0)
+            }
             return actions.sent
         }
         var best = Double.infinity
@@ -183,8 +185,9 @@ enum Micro {
             let before = cpuNanoseconds()
             for initiation in initiations {
                 var actions: [TunnelAction] = []
-                responder.receive(
-                    initiation, from: address, at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    responder.receive(initiation, from: address, &$0)
+                }
                 answers += actions.sent.count
             }
             best = min(best, Double(cpuNanoseconds() - before) / Double(initiations.count))

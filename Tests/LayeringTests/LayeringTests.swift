@@ -9,24 +9,26 @@ private let layers: [String: Int] = [
     "CSandbox": -1, "CBLAKE2": -1, "CNGHTTP2": -1,
     "MeshBase": 0,
     "Cryptography": 1, "NetAddress": 1,
-    "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
-    "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,
-    "AccessPolicy": 2,
-    "MeshNode": 3, "LinuxIO": 3, "YAML": 3,
-    "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4, "HTTPAPI": 4,
-    "RecoveryPlanning": 4, "SimulationSupport": 4,
-    "HostNetwork": 5, "Simulator": 5, "ProcessSupport": 5,
-    "DNSService": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
-    "WebPage": 6,
-    "PolicyFile": 6,
-    "Runtime": 7, "Tunnel": 7,
-    "Operations": 8,
-    "Daemon": 10,
-    "SupportReport": 11,
-    "EdgeVPN": 11, "Sandbox": 11,
-    "Administration": 11, "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
-    "Enrollment": 12, "SavedMeshes": 12,
-    "edgevpn-swift": 13,
+    "Voting": 2,
+    "WireGuard": 3, "Kademlia": 3, "PathDiscovery": 3, "DNS": 3, "Membership": 3, "Ledger": 3,
+    "Bootstrap": 3, "Leases": 3, "ClusterModel": 3, "Pairing": 3, "Proxy": 3, "AdminLog": 3,
+    "AccessPolicy": 3,
+    "ClusterControl": 4,
+    "MeshNode": 5, "LinuxIO": 5, "YAML": 5,
+    "DataPlane": 6, "Storage": 6, "Configuration": 6, "Transport": 6, "HTTPAPI": 6,
+    "RecoveryPlanning": 6, "SimulationSupport": 6,
+    "HostNetwork": 7, "Simulator": 7, "ProcessSupport": 7,
+    "DNSService": 8, "PortForwarding": 8, "BridgedSockets": 8, "ClusterHost": 8, "Kairos": 8,
+    "WebPage": 8,
+    "PolicyFile": 8,
+    "Runtime": 9, "Tunnel": 9,
+    "Operations": 10,
+    "Daemon": 12,
+    "SupportReport": 13,
+    "EdgeVPN": 13, "Sandbox": 13,
+    "Administration": 13, "Demo": 13, "Installer": 13, "NodeClient": 13, "SimulationRunner": 13,
+    "Enrollment": 14, "SavedMeshes": 14,
+    "edgevpn-swift": 15,
 ]
 
 /// The folders of Sources, lowest first.
@@ -39,7 +41,7 @@ private let groupOrder: [String] = [
 private let pureGroups: Set<String> = ["Base", "Protocols", "Cluster", "Node", "Simulation"]
 
 /// Targets whose outcome depends on their inputs alone.
-private let cores = layers.filter { (0...3).contains($0.value) && $0.key != "LinuxIO" }.keys
+private let cores = layers.filter { (0...5).contains($0.value) && $0.key != "LinuxIO" }.keys
     .sorted()
 
 private struct Rule: CustomStringConvertible, Sendable {
@@ -67,8 +69,11 @@ private let rules = [
         reason: "cores must be deterministic; logging can block, and Foundation can read the "
             + "clock"),
     Rule(
-        targets: ["DataPlane"], modules: ["MeshNode", "Ledger", "Consensus", "Kademlia"],
+        targets: ["DataPlane"], modules: ["MeshNode", "Ledger", "Bootstrap", "Leases", "Kademlia"],
         reason: "the packet path must not call into the control plane"),
+    Rule(
+        targets: ["ClusterHost", "Configuration"], modules: ["ClusterControl"],
+        reason: "the drivers and the options need only the model"),
     Rule(
         targets: ["MeshNode"], modules: ["DataPlane", "Storage"],
         reason: "the simulator must run MeshNode without them"),

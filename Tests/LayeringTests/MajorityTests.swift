@@ -2,11 +2,11 @@ import Testing
 
 @Suite("Majorities")
 struct MajorityTests {
-    /// Consensus has its own quorums, and the simulator checks the product with its own arithmetic.
+    /// The protocols have their own quorums, and the simulator checks them independently.
     @Test(
         "Only the roster computes a majority of servers",
         arguments: [
-            "Sources/Cluster/ClusterPlan", "Sources/Node/MeshNode/Cluster",
+            "Sources/Cluster", "Sources/Node/MeshNode/Cluster",
             "Sources/Node/MeshNode/Status",
             "Sources/Node/RecoveryPlanning", "Sources/Datastores", "Sources/Daemon", "Sources/CLI",
         ])

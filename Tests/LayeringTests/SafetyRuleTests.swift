@@ -7,16 +7,17 @@ import Testing
 struct SafetyRuleTests {
     @Test(
         "A consensus configuration declares its rules as an SPI, and takes none as an argument",
-        arguments: ["Founding", "Lease"])
-    func rulesAreSPI(name: String) throws {
-        let lines = try SourceTree.code("\(SourceTree.folder(of: "Consensus"))/\(name)Types.swift")
+        arguments: [("Bootstrap", "Bootstrap"), ("Leases", "Lease")])
+    func rulesAreSPI(module: String, name: String) throws {
+        let lines = try SourceTree.code("\(SourceTree.folder(of: module))/\(name)Types.swift")
         let uses = lines.filter { $0.contains(": \(name)Rules") }
         #expect(uses.count == 1 && uses.allSatisfy { $0.contains("@_spi(Simulation) public var") })
     }
 
     @Test("Only the simulator imports the SPI")
     func onlySimulatorImportsSPI() throws {
-        for target in SourceTree.targets where !["Consensus", "Simulator"].contains(target) {
+        let allowed: Set = ["Bootstrap", "Leases", "Simulator"]
+        for target in SourceTree.targets where !allowed.contains(target) {
             for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
                 let text = try SourceTree.text(path)
                 let isHidden = strstr(text, "@_spi(Simulation)") == nil

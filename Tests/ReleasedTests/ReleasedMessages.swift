@@ -1,12 +1,14 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
+import Leases
 import Ledger
 import Membership
 import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import Voting
 
 /// A wire message, as the current code encodes and decodes it.
 struct ReleasedMessage: Sendable {
@@ -30,7 +32,7 @@ struct ReleasedMessage: Sendable {
 
 /// One message of each kind. Every field has a distinct value, so that swapped fields are detected.
 enum ReleasedMessages {
-    static let all = frames + facts + joins + foundings + leases + ledgers + livenesses + probes
+    static let all = frames + facts + joins + bootstraps + leases + ledgers + livenesses + probes
 
     static func node(_ number: UInt64) -> NodeID {
         NodeID(Bytes32(word0: number, word1: number + 1, word2: number + 2, word3: number + 3))
@@ -50,8 +52,9 @@ enum ReleasedMessages {
         // The release left kind 7 unused.
         ControlFrame.Kind.allCases.filter { $0.rawValue <= 8 && $0.rawValue != 7 }.map { kind in
             let frame = ControlFrame(kind: kind, requestID: 0xDEAD_BEEF, body: [1, 2, 3])
+            let name = kind == .bootstrapping ? "founding" : "\(kind)"
             return ReleasedMessage(
-                "frame \(kind)", frame, encoded: frame.encode(), isExtensible: false
+                "frame \(name)", frame, encoded: frame.encode(), isExtensible: false
             ) { try ControlFrame(decoding: $0) }
         }
     }
@@ -122,20 +125,20 @@ enum ReleasedMessages {
         }
     }
 
-    private static var foundings: [ReleasedMessage] {
+    private static var bootstraps: [ReleasedMessage] {
         let claim = RegisterValue.claim(Claim(owner: node(0x44)))
         let ready = RegisterValue.outcome(
             .ready(owner: node(0x44), caHash: hash, facts: [1, 32] + hash.bytes))
         let abandoned = RegisterValue.outcome(.abandoned(by: node(0x55)))
-        let status = FoundingMessage.Body.status(
+        let status = BootstrapMessage.Body.status(
             PeerStatus(
                 votes: true, mayFound: false, hasLocalData: true, knowsClaim: false,
                 knowsOutcome: true))
         let votes = [Vote(voter: node(0x66), signature: [UInt8](64..<128))]
         let signer = NodeKeySigner(key)
-        let reset = FoundingReset(
+        let reset = BootstrapReset(
             generation: 0x0102, meshID: meshID, policyHash: hash, sign: signer.sign)
-        let bodies: [(String, FoundingMessage.Body)] = [
+        let bodies: [(String, BootstrapMessage.Body)] = [
             ("status", status), ("prepare", .prepare(.outcome, ballot)),
             (
                 "promise",
@@ -159,12 +162,12 @@ enum ReleasedMessages {
             ("reset", .reset(reset)),
         ]
         return bodies.map { name, body in
-            let message = FoundingMessage(policyHash: hash, generation: 0x0708, body: body)
+            let message = BootstrapMessage(policyHash: hash, generation: 0x0708, body: body)
             return ReleasedMessage(
                 "founding \(name)", message,
                 encoded: message.encode(meshID: meshID, signer: signer),
                 isExtensible: name == "status"
-            ) { try FoundingMessage(decoding: $0) }
+            ) { try BootstrapMessage(decoding: $0) }
         }
     }
 

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Foundation
 import Ledger
@@ -82,16 +82,18 @@ struct ReleasedStateTests {
             #expect(hostnames.sorted() == ["n2", "n3"])
             #expect(
                 node.members.keys.allSatisfy { node.machines.facts(of: $0).release == .unnumbered })
-            let founding = node.cluster.founding.view
-            #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)
-            #expect(founding.votersSeen.count == 3)
+            let bootstrapping = node.cluster.bootstrapping.view
+            #expect(
+                bootstrapping.phase == .ready && bootstrapping.alarm == nil
+                    && bootstrapping.generation == 1)
+            #expect(bootstrapping.votersSeen.count == 3)
             #expect(node.status(at: Self.now.boot).leaseVoters.map(\.description) == [Self.machine])
             // A downgrade must work, so the records that the release reads must not change.
             for case .persist(let record) in first {
                 switch record {
                 // The release ignores the file of first contacts.
                 case .ledgerEntry, .firstContacts: break
-                case .founding(let bytes): #expect(bytes == restored.founding)
+                case .bootstrapping(let bytes): #expect(bytes == restored.bootstrapping)
                 default: Issue.record("it writes \(record)")
                 }
             }

@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Ledger
 import Membership
@@ -57,15 +58,19 @@ struct LargeMesh: Sendable {
                 ("members", "certificate", Self.certificate(node)),
                 ("machines", "self", [UInt8](repeating: 1, count: 40)),
             ] {
-                Self.put(bucket, name, value, into: &author, start, &random, &actions)
+                withCoreContext(at: start, random: &random, into: &actions) {
+                    Self.put(bucket, name, value, into: &author, &$0)
+                }
             }
             for entry in author.allEntries {
-                _ = first.adopt(entry, at: start, random: &random, into: &actions)
+                _ = withCoreContext(at: start, random: &random, into: &actions) {
+                    first.adopt(entry, &$0)
+                }
             }
             var unused: [SwimAction] = []
             swim.admit(node)
             swim.noteIntroduction(of: node)
-            swim.heard(from: node, at: start, into: &unused)
+            withCoreContext(at: start, into: &unused) { swim.heard(from: node, &$0) }
         }
         ledgers = keys.map {
             LedgerState(copying: first, as: Self.configuration($0), at: start)
@@ -90,7 +95,7 @@ struct LargeMesh: Sendable {
         }
         for node in 0..<count {
             for peer in links[node].sorted() {
-                ledger(node) { $0.peerConnected(ids[peer], at: $1, random: &$2, into: &$3) }
+                ledger(node) { $0.peerConnected(ids[peer], &$1) }
             }
         }
     }
@@ -116,11 +121,10 @@ struct LargeMesh: Sendable {
 
     private static func put(
         _ bucket: String, _ key: String, _ value: [UInt8], into state: inout LedgerState,
-        _ now: BootInstant, _ random: inout SeededGenerator, _ actions: inout [LedgerAction]
+        _ context: inout LedgerContext
     ) {
         do {
-            try state.put(
-                bucket: bucket, key: key, value: value, at: now, random: &random, into: &actions)
+            try state.put(bucket: bucket, key: key, value: value, &context)
         } catch {
             preconditionFailure("a test writes what is allowed: \(error)")
         }
@@ -129,16 +133,16 @@ struct LargeMesh: Sendable {
     // MARK: - Running
 
     mutating func put(_ node: Int, _ bucket: String, _ key: String, _ value: [UInt8]) {
-        ledger(node) { Self.put(bucket, key, value, into: &$0, $1, &$2, &$3) }
+        ledger(node) { Self.put(bucket, key, value, into: &$0, &$1) }
     }
 
     mutating func ledger(
         _ node: Int,
-        _ body: (inout LedgerState, BootInstant, inout SeededGenerator, inout [LedgerAction])
+        _ body: (inout LedgerState, inout LedgerContext)
             -> Void
     ) {
         var actions: [LedgerAction] = []
-        body(&ledgers[node], now, &random, &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { body(&ledgers[node], &$0) }
         for action in actions {
             switch action {
             case .send(let target, let message):
@@ -158,11 +162,11 @@ struct LargeMesh: Sendable {
 
     private mutating func swim(
         _ node: Int,
-        _ body: (inout SwimInstance, BootInstant, inout SeededGenerator, inout [SwimAction])
+        _ body: (inout SwimInstance, inout SwimContext)
             -> Void
     ) {
         var actions: [SwimAction] = []
-        body(&swims[node], now, &random, &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { body(&swims[node], &$0) }
         for case .send(let target, let message) in actions {
             guard let to = index[target] else { continue }
             send(message.count + Self.swimOverhead, from: node, to: to) {
@@ -201,22 +205,22 @@ struct LargeMesh: Sendable {
             switch queue.pop() {
             case .ledgerTimer(let node):
                 ledgerTimers[node] = nil
-                ledger(node) { $0.timeout(at: $1, random: &$2, into: &$3) }
+                ledger(node) { $0.timeout(&$1) }
             case .swimTimer(let node):
                 swimTimers[node] = nil
-                swim(node) { $0.timeout(at: $1, random: &$2, into: &$3) }
+                swim(node) { $0.timeout(&$1) }
             case .ledgerMessage(let bytes, let from, let to):
                 let sender = ids[from]
                 if probes {
-                    swim(to) { swim, now, _, actions in
-                        swim.heard(from: sender, at: now, into: &actions)
+                    swim(to) { swim, context in
+                        swim.heard(from: sender, &context)
                     }
                 }
-                ledger(to) { $0.receive(bytes, from: sender, at: $1, random: &$2, into: &$3) }
+                ledger(to) { $0.receive(bytes, from: sender, &$1) }
             case .swimMessage(let bytes, let from, let to):
                 let sender = ids[from]
-                swim(to) { swim, now, _, actions in
-                    swim.receive(bytes, from: sender, at: now, into: &actions)
+                swim(to) { swim, context in
+                    swim.receive(bytes, from: sender, &context)
                 }
             case nil: return
             }

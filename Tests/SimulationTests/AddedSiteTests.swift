@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import Cryptography
 import MeshBase
 import MeshNode
@@ -19,7 +19,8 @@ struct AddedSiteTests {
     private static let added: Range<Int> = 3..<6
 
     private func simulate(_ layout: Layout) -> Simulation {
-        var options = SimulationOptions(seed: 3, machines: 6, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 3, machines: 6, policy: BootstrapPolicy(voterLimit: 3))
         options.startSpread = .milliseconds(100)
         for index in Self.added { options.startDelays[index] = .seconds(10_000_000) }
         guard layout != .oneLAN else { return Simulation(options: options) }
@@ -102,7 +103,8 @@ struct AddedSiteTests {
 
     @Test("They wait for a cluster that is offline if another new machine has a member's token")
     func memberToken() throws {
-        var options = SimulationOptions(seed: 3, machines: 6, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 3, machines: 6, policy: BootstrapPolicy(voterLimit: 3))
         for index in 0..<2 { options.startDelays[index] = .seconds(10_000_000) }
         options.startDelays[2] = .zero
         let world = Simulation(options: options)
@@ -117,7 +119,7 @@ struct AddedSiteTests {
         arguments: [(Layout.oneLAN, 10), (.twoHomes, 30)])
     func firstBootstrap(layout: Layout, seconds: Int) throws {
         try simulate(layout).require("the machines elect a founder", within: seconds) {
-            $0.status(of: 0)?.founding.owner != nil
+            $0.status(of: 0)?.bootstrapping.owner != nil
         }
     }
 }

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import NetAddress
@@ -15,12 +15,12 @@ struct AddressPlanSimulationTests {
         interface: "eth1")
 
     private func world(
-        _ machines: Int, founding: Bool = true, seed: UInt64 = 1,
+        _ machines: Int, bootstrapping: Bool = true, seed: UInt64 = 1,
         _ change: (inout SimulationOptions) -> Void
     ) -> Simulation {
         var options = SimulationOptions(
             seed: seed, machines: machines,
-            policy: founding ? GenesisPolicy(voterLimit: machines) : nil)
+            policy: bootstrapping ? BootstrapPolicy(voterLimit: machines) : nil)
         change(&options)
         return Simulation(options: options)
     }
@@ -83,7 +83,7 @@ struct AddressPlanSimulationTests {
     @Test("A bootstrapped mesh keeps its range, and a conflicting late machine warns")
     func latecomer() throws {
         let world = world(4) {
-            $0.policy = GenesisPolicy(voterLimit: 3)
+            $0.policy = BootstrapPolicy(voterLimit: 3)
             $0.growth = 1
             $0.startDelays = [3: .seconds(60)]
             $0.outsideNetworks = [3: [Self.plan]]
@@ -102,7 +102,7 @@ struct AddressPlanSimulationTests {
 
     @Test("An address in use survives an announced conflict and a restart")
     func keepsAddressInUse() throws {
-        let world = world(2, founding: false) { _ in }
+        let world = world(2, bootstrapping: false) { _ in }
         expectConverged(world)
         let address = try #require(world.node(of: 1)?.ipv4)
         world.setOutsideNetworks([Self.plan], of: 1)
@@ -118,7 +118,7 @@ struct AddressPlanSimulationTests {
 
     @Test("A machine releases its address while another mesh has the range, and regains it")
     func releasesAddressDuringConflict() throws {
-        let world = world(2, founding: false) { _ in }
+        let world = world(2, bootstrapping: false) { _ in }
         expectConverged(world)
         let address = try #require(world.node(of: 1)?.ipv4)
         var other = Self.plan

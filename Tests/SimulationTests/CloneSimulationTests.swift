@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import MeshBase
 import MeshNode

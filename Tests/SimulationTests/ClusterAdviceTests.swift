@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -15,7 +15,8 @@ struct ClusterAdviceTests {
 
     @Test("The note about a dead agent does not hide that traffic to it fails")
     func trafficToDeadAgent() throws {
-        var options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 1, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
         options.agents = 1
         let world = Simulation(options: options)
         try world.require("the agent joins", within: 240) { world in
@@ -35,7 +36,8 @@ struct ClusterAdviceTests {
     @Test("Traffic to a removed server is a problem unless it uses the datastore's ports")
     func trafficToRemovedServer() throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 1, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(seed: 1, machines: 3, policy: BootstrapPolicy(voterLimit: 3))
+        )
         try world.require("the servers join", within: 240) { $0.clusterMembers.servers == 3 }
         let server = try world.id(of: 2)
         let key = try #require(world.node(of: 0)?.members[server]?.certificate.staticKey)
@@ -56,7 +58,8 @@ struct ClusterAdviceTests {
     @Test("A machine that has just started is not advised to replace the cluster")
     func newMachine() throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 1, machines: 1, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(seed: 1, machines: 1, policy: BootstrapPolicy(voterLimit: 3))
+        )
         for (seconds, isAdvised) in [(20, false), (300, true)] {
             world.run(until: world.now + .seconds(seconds))
             let advice = try findings(in: world).map(\.remedy.text).joined()

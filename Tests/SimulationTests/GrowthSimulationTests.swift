@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import Prerequisites
 import Simulator
@@ -12,15 +12,15 @@ struct GrowthSimulationTests {
     @Test("Machines with a growth token never bootstrap a cluster", arguments: UInt64(70)...77)
     func growthTokensNeverBootstrap(seed: UInt64) {
         var options = SimulationOptions(
-            seed: seed, machines: 7, policy: GenesisPolicy(voterLimit: 3))
+            seed: seed, machines: 7, policy: BootstrapPolicy(voterLimit: 3))
         options.growth = 4
         options.startSpread = .seconds(1)
         let world = Simulation(options: options)
         world.split([0])
         world.run(until: world.now + .seconds(90))
         for index in 1..<7 {
-            let founding = world.status(of: index)?.founding
-            #expect(founding?.owner == nil && founding?.phase != .ready)
+            let bootstrapping = world.status(of: index)?.bootstrapping
+            #expect(bootstrapping?.owner == nil && bootstrapping?.phase != .ready)
         }
         #expect(world.clusterMembers == (0, 0), "\(world.traceTail())")
         world.rejoin()
@@ -28,7 +28,7 @@ struct GrowthSimulationTests {
             $0.clusterMembers == (3, 4)
         }
         #expect(hasConverged, "\(world.traceTail())")
-        let founder = world.status(of: 6)?.founding.owner
+        let founder = world.status(of: 6)?.bootstrapping.owner
         #expect((0..<3).contains { world.nodeID(of: $0) == founder })
         #expect(world.safetyViolations == [])
     }
@@ -37,16 +37,16 @@ struct GrowthSimulationTests {
     @Test("Six machines with a token for three bootstrap one cluster", arguments: UInt64(80)...87)
     func sixMachinesBootstrapOneCluster(seed: UInt64) {
         var options = SimulationOptions(
-            seed: seed, machines: 6, policy: GenesisPolicy(voterLimit: 3))
+            seed: seed, machines: 6, policy: BootstrapPolicy(voterLimit: 3))
         options.startSpread = .zero
         let world = Simulation(options: options)
         let hasConverged = world.run(until: world.now + .seconds(240)) {
             $0.clusterMembers == (3, 3)
         }
         #expect(hasConverged, "\(world.traceTail())")
-        let owners = Set((0..<6).compactMap { world.status(of: $0)?.founding.owner })
+        let owners = Set((0..<6).compactMap { world.status(of: $0)?.bootstrapping.owner })
         #expect(owners.count == 1)
-        #expect((0..<6).allSatisfy { world.status(of: $0)?.founding.alarm == nil })
+        #expect((0..<6).allSatisfy { world.status(of: $0)?.bootstrapping.alarm == nil })
         #expect(world.safetyViolations == [])
     }
 }

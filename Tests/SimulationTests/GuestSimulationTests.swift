@@ -31,11 +31,15 @@ private struct Phone {
         session = nil
         var actions: [TunnelAction] = []
         let now = Now(boot: world.now, wall: WallTime(seconds: 1_800_000_000))
-        device.connect(member.publicKey, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            device.connect(member.publicKey, &$0)
+        }
         for case .send(let datagram, _) in actions {
             for answer in tell(datagram, to: index, of: world) {
                 var results: [TunnelAction] = []
-                device.receive(answer, from: target, at: now, random: &random, into: &results)
+                withCoreContext(at: now, random: &random, into: &results) {
+                    device.receive(answer, from: target, &$0)
+                }
                 for case .useSession(_, let session) in results { self.session = session }
             }
         }

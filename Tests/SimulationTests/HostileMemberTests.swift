@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Ledger
 import MeshBase
 import MeshNode
@@ -15,10 +15,10 @@ import Testing
 struct HostileMemberTests {
     @Test(
         "A malicious member can neither block the bootstrap nor exceed its ledger quota",
-        arguments: [GenesisPolicy.Mode.count, .voters], UInt64(1)...3)
-    func maliciousMemberCannotBlockOrExceedQuota(mode: GenesisPolicy.Mode, seed: UInt64) throws {
+        arguments: [BootstrapPolicy.Mode.count, .voters], UInt64(1)...3)
+    func maliciousMemberCannotBlockOrExceedQuota(mode: BootstrapPolicy.Mode, seed: UInt64) throws {
         var options = SimulationOptions(
-            seed: seed, machines: 5, policy: GenesisPolicy(mode: mode, voterLimit: 4, servers: 3))
+            seed: seed, machines: 5, policy: BootstrapPolicy(mode: mode, voterLimit: 4, servers: 3))
         options.agents = 1
         options.startSpread = .zero
         let world = Simulation(options: options)
@@ -55,8 +55,8 @@ struct HostileMemberTests {
                     $0.owner == node.configuration.identity.node && $0.id.isCertificate
                 })
             // The attacker is not counted as a voter.
-            #expect(!node.cluster.founding.view.votersSeen.contains(saboteur.id))
-            #expect(node.cluster.founding.view.votersSeen.count == 4)
+            #expect(!node.cluster.bootstrapping.view.votersSeen.contains(saboteur.id))
+            #expect(node.cluster.bootstrapping.view.votersSeen.count == 4)
         }
         #expect(saboteur.said > 2_000, "\(saboteur.said) messages")
         #expect(saboteur.forged > 200, "\(saboteur.forged) entries in others' names")
@@ -72,6 +72,6 @@ struct HostileMemberTests {
     }
 
     private func isReady(_ world: Simulation, _ index: Int) -> Bool {
-        world.node(of: index)?.cluster.founding.view.phase == .ready
+        world.node(of: index)?.cluster.bootstrapping.view.phase == .ready
     }
 }

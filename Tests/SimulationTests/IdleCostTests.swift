@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Foundation
 import MeshBase
 import Prerequisites
@@ -43,7 +43,7 @@ func idleNodeWakeupsAreBounded(machines: Int) {
     "A mesh whose token could bootstrap a cluster is quiet while no node runs a datastore",
     .needsReleaseBuild)
 func unusedBootstrapIsQuiet() {
-    let options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+    let options = SimulationOptions(seed: 1, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
     let world = Simulation(options: options)
     for index in 0..<4 { world.changeSettings(of: index) { $0.clusterKind = .none } }
     world.run(until: world.now + .seconds(250))
@@ -55,7 +55,7 @@ func unusedBootstrapIsQuiet() {
         world.shutDown(index, downTime: .seconds(1))
     }
     let isKnown = world.run(until: world.now + .seconds(120)) {
-        $0.clusterMembers == (3, 0) && $0.status(of: 3)?.founding.phase == .ready
+        $0.clusterMembers == (3, 0) && $0.status(of: 3)?.bootstrapping.phase == .ready
     }
     #expect(isKnown, "\(world.traceTail())")
 }

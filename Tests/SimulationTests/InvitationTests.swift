@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -343,7 +343,7 @@ struct InvitationTests {
 
     @Test("Invited machines never bootstrap a cluster, and join one that exists")
     func noBootstrap() throws {
-        let mesh = try InvitedMesh(members: 1, invited: 3, policy: GenesisPolicy(voterLimit: 3))
+        let mesh = try InvitedMesh(members: 1, invited: 3, policy: BootstrapPolicy(voterLimit: 3))
         mesh.start(1...3, with: try mesh.invite(uses: 3))
         mesh.run(60)
         #expect(mesh.world.isFullyConnected)
@@ -351,7 +351,7 @@ struct InvitationTests {
             let node = try mesh.node(index)
             #expect(
                 node.configuration.certificate.roles == .member
-                    && node.cluster.founding.view.owner == nil)
+                    && node.cluster.bootstrapping.view.owner == nil)
         }
 
         let ready = try InvitedMesh(members: 1, invited: 2) { $0.namesFounder = true }

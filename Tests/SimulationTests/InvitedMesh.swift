@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import Cryptography
 import MeshBase
 import MeshNode
@@ -14,7 +14,7 @@ final class InvitedMesh {
     private var random: SeededGenerator
 
     init(
-        seed: UInt64 = 1, members: Int, invited: Int, policy: GenesisPolicy? = nil,
+        seed: UInt64 = 1, members: Int, invited: Int, policy: BootstrapPolicy? = nil,
         configure: (inout SimulationOptions) -> Void = { _ in }
     ) throws {
         var options = SimulationOptions(seed: seed, machines: members + invited, policy: policy)

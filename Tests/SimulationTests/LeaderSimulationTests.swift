@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Ledger
 import MeshBase
 import MeshNode
@@ -26,7 +26,7 @@ import Testing
         try world.require("the leadership moves", within: 40) { $0.datastoreLeader != 2 }
         let leader = try #require(world.datastoreLeader)
         #expect(!world.run(until: world.now + .seconds(150)) { $0.datastoreLeader != leader })
-        let logs = (0..<3).flatMap(world.foundingLogs)
+        let logs = (0..<3).flatMap(world.bootstrapLogs)
         #expect(logs.flatMap { $0.ranges(of: " move-leader ") }.count == 1)
         for log in logs { #expect(try NodeLogReplay(log).difference == nil) }
     }

@@ -1,5 +1,5 @@
-import Consensus
 import Foundation
+import Leases
 import MeshBase
 import Prerequisites
 import Simulator

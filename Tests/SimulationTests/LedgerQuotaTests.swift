@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Ledger
 import MeshBase
 import MeshNode
@@ -9,7 +9,7 @@ import Testing
 @Suite("A machine's ledger quota", .needsReleaseBuild)
 struct LedgerQuotaTests {
     private let world = Simulation(
-        options: SimulationOptions(seed: 3, machines: 1, policy: GenesisPolicy(voterLimit: 3)))
+        options: SimulationOptions(seed: 3, machines: 1, policy: BootstrapPolicy(voterLimit: 3)))
 
     /// Writes entries until one is rejected, and returns their number.
     private func fill(_ bucket: String, size: Int = 1) throws -> Int {

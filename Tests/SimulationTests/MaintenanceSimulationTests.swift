@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -10,7 +11,8 @@ import Testing
 struct MaintenanceSimulationTests {
     /// Machines 0 to 2 are servers, and 3 is an agent.
     private func cluster() throws -> Simulation {
-        var options = SimulationOptions(seed: 1, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 1, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
         options.agents = 1
         let world = Simulation(options: options)
         world.requireDatastoreQuorum()

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -25,7 +25,7 @@ func threeMachinesConverge() {
 
 @Test("The same seed produces the same trace", .needsReleaseBuild)
 func seedReplaysToTheSameTrace() {
-    var options = SimulationOptions(seed: 7, machines: 4, policy: GenesisPolicy(voterLimit: 4))
+    var options = SimulationOptions(seed: 7, machines: 4, policy: BootstrapPolicy(voterLimit: 4))
     options.faults.loss = 0.1
     options.faults.duplication = 0.05
     options.faults.crashInterval = .seconds(30)
@@ -54,7 +54,7 @@ func seedReplaysToTheSameTrace() {
 @Test("Five machines bootstrap one cluster of three servers and two agents", .needsReleaseBuild)
 func fiveMachinesBootstrapOneCluster() {
     let options = SimulationOptions(
-        seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
+        seed: 3, machines: 5, policy: BootstrapPolicy(voterLimit: 5, servers: 3))
     let world = Simulation(options: options)
     let formed = world.run(until: world.now + .seconds(120)) { $0.clusterMembers == (3, 2) }
     #expect(formed, "\(world.traceTail(200))")
@@ -65,7 +65,7 @@ func fiveMachinesBootstrapOneCluster() {
 func meshWithoutPolicyCreatesNoCluster() {
     let world = run(SimulationOptions(seed: 4, machines: 3), seconds: 30)
     for index in 0..<3 {
-        #expect(world.status(of: index)?.founding.phase != .ready)
+        #expect(world.status(of: index)?.bootstrapping.phase != .ready)
     }
     #expect(world.clusterMembers == (0, 0))
 }
@@ -73,7 +73,7 @@ func meshWithoutPolicyCreatesNoCluster() {
 @Test("Machines without a quorum do not bootstrap until the partition heals", .needsReleaseBuild)
 func minorityDoesNotBootstrap() {
     let options = SimulationOptions(
-        seed: 5, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))
+        seed: 5, machines: 4, policy: BootstrapPolicy(voterLimit: 4, servers: 3))
     let world = Simulation(options: options)
     world.split([0, 1])
     world.run(until: world.now + .seconds(120))

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import Prerequisites
 import Simulator
@@ -10,13 +10,13 @@ struct NodeLogTests {
     /// The logs of five nodes that bootstrap a cluster of three servers and two agents.
     private static let site: [String] = {
         var options = SimulationOptions(
-            seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
+            seed: 3, machines: 5, policy: BootstrapPolicy(voterLimit: 5, servers: 3))
         options.keepsLogs = true
         // Each grant spans several messages, so the planner holds partial grants in between.
         options.grantBytes = 2_500
         let world = Simulation(options: options)
         world.run(until: world.now + .seconds(120)) { $0.clusterMembers == (3, 2) }
-        return (0..<5).flatMap { world.foundingLogs(of: $0) }
+        return (0..<5).flatMap { world.bootstrapLogs(of: $0) }
     }()
 
     @Test("Every node's log replays without a difference")
@@ -67,7 +67,7 @@ struct NodeLogTests {
         let options = world.options
         var lives = 0
         for index in 0..<options.machines {
-            for (life, log) in world.foundingLogs(of: index).enumerated() where !log.isEmpty {
+            for (life, log) in world.bootstrapLogs(of: index).enumerated() where !log.isEmpty {
                 let replay = try NodeLogReplay(log)
                 #expect(replay.difference == nil, "n\(index), life \(life)")
                 lives += 1
@@ -115,10 +115,10 @@ struct NodeLogTests {
             #expect {
                 try NodeLogReplay(changed.joined(separator: "\n"))
             } throws: { error in
-                (error as? FoundingLogProblem)?.line == 5
+                (error as? BootstrapLogProblem)?.line == 5
             }
         }
-        #expect(throws: FoundingLogProblem.self) { try NodeLogReplay("founding-log 1\n\n") }
+        #expect(throws: BootstrapLogProblem.self) { try NodeLogReplay("founding-log 1\n\n") }
         #expect(NodeLogReplay.recognizes(log) && !NodeLogReplay.recognizes("founding-world 1 4\n"))
     }
 }

@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -12,7 +13,7 @@ import Testing
         sites: [String?], isGrown: Bool = true, seed: UInt64 = 1,
         _ configure: (inout SimulationOptions) -> Void = { _ in }
     ) throws -> Simulation {
-        let policy = GenesisPolicy(voterLimit: isGrown ? 3 : sites.count, servers: 3)
+        let policy = BootstrapPolicy(voterLimit: isGrown ? 3 : sites.count, servers: 3)
         var options = SimulationOptions(seed: seed, machines: sites.count, policy: policy)
         for index in 3..<sites.count where isGrown { options.startDelays[index] = .seconds(60) }
         configure(&options)
@@ -123,7 +124,7 @@ import Testing
     @Test("Servers behind symmetric NATs depend on their relay until there is a second one")
     func onlyRelayIsCritical() throws {
         var options = SimulationOptions(
-            seed: 1, machines: 5, policy: GenesisPolicy(voterLimit: 3, servers: 3))
+            seed: 1, machines: 5, policy: BootstrapPolicy(voterLimit: 3, servers: 3))
         options.nats = [nil, .symmetric, .symmetric, .symmetric, nil]
         options.usesLocalDiscovery = false
         options.startDelays[4] = .seconds(150)

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -10,7 +10,7 @@ import Testing
 @Suite("Scaling with whole nodes", .needsReleaseBuild) struct ScalingSimulationTests {
     /// One server, with agents on the other machines.
     private func oneServer(machines: Int, seed: UInt64 = 1) throws -> Simulation {
-        let policy = GenesisPolicy(voterLimit: 2, servers: 1)
+        let policy = BootstrapPolicy(voterLimit: 2, servers: 1)
         let world = Simulation(
             options: SimulationOptions(seed: seed, machines: machines, policy: policy))
         try world.require("the cluster forms", within: 120) {
@@ -23,7 +23,7 @@ import Testing
 
     @Test("The servers of a new cluster are lease voters within 6 s of joining", arguments: 1...3)
     func leaseVotersOfNewCluster(seed: Int) throws {
-        let policy = GenesisPolicy(voterLimit: 3, servers: 3)
+        let policy = BootstrapPolicy(voterLimit: 3, servers: 3)
         let world = Simulation(
             options: SimulationOptions(seed: UInt64(seed), machines: 3, policy: policy))
         try world.require("the cluster forms", within: 120) { $0.machinesOutOfService == 0 }

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import NetAddress
@@ -6,8 +6,8 @@ import Prerequisites
 import Simulator
 import Testing
 
-private func voters(_ count: Int, servers: Int? = nil) -> GenesisPolicy {
-    GenesisPolicy(voterLimit: count, servers: servers)
+private func voters(_ count: Int, servers: Int? = nil) -> BootstrapPolicy {
+    BootstrapPolicy(voterLimit: count, servers: servers)
 }
 
 /// Runs until the simulation converges, or fails with the unmet conditions.
@@ -140,9 +140,9 @@ func bootstrapSurvivesAnyFounderCrash(actions: Int) {
         seed: UInt64(100 + actions), machines: 3, policy: voters(3))
     let world = Simulation(options: options)
     world.run(until: world.now + .seconds(30)) { world in
-        (0..<3).contains { world.status(of: $0)?.founding.phase == .claiming }
+        (0..<3).contains { world.status(of: $0)?.bootstrapping.phase == .claiming }
     }
-    let candidate = (0..<3).first { world.status(of: $0)?.founding.phase == .claiming }
+    let candidate = (0..<3).first { world.status(of: $0)?.bootstrapping.phase == .claiming }
     if let candidate { world.crash(candidate, afterActions: actions) }
     world.run(until: world.now + .seconds(40))
     world.heal()
@@ -226,7 +226,7 @@ func configuredAgentDoesNotBootstrap() {
     let world = Simulation(options: options)
     expectConvergedQuickly(world)
     #expect(world.status(of: 4)?.cluster.role == .agent)
-    #expect(world.status(of: 4)?.founding.isOwner == false)
+    #expect(world.status(of: 4)?.bootstrapping.isOwner == false)
 }
 
 /// Without local discovery, each machine knows only one address.
@@ -250,9 +250,9 @@ func manyVotersFindAQuorumAfterAPowerCut() {
     #expect(known.allSatisfy { $0 == count - 1 })
     for index in 0..<count { world.crash(index, downTime: .seconds(1)) }
     let isReady = world.run(until: world.now + .seconds(120)) { world in
-        (0..<count).allSatisfy { world.status(of: $0)?.founding.phase == .ready }
+        (0..<count).allSatisfy { world.status(of: $0)?.bootstrapping.phase == .ready }
     }
-    let view = world.status(of: 0)?.founding
+    let view = world.status(of: 0)?.bootstrapping
     #expect(isReady, "\(view?.answering ?? 0) of \(view?.quorum ?? 0): \(view?.reason ?? "")")
     #expect(world.safetyViolations == [])
 }
@@ -269,7 +269,7 @@ func voterLosesItsDisk(after time: Duration) {
         options.startSpread = .zero
         let world = Simulation(options: options)
         world.run(until: world.now + time)
-        let victim = (0..<5).last { world.status(of: $0)?.founding.isOwner == false } ?? 4
+        let victim = (0..<5).last { world.status(of: $0)?.bootstrapping.isOwner == false } ?? 4
         world.crash(victim)
         world.loseDisk(of: victim)
         world.run(until: world.now + .seconds(5))
@@ -287,7 +287,9 @@ func partitionedFounderIsReplacedAndRejoins() {
     var options = SimulationOptions(seed: 61, machines: 5, policy: policy)
     options.startSpread = .zero
     let world = Simulation(options: options)
-    func owner() -> Int? { (0..<5).first { world.status(of: $0)?.founding.startDeadline != nil } }
+    func owner() -> Int? {
+        (0..<5).first { world.status(of: $0)?.bootstrapping.startDeadline != nil }
+    }
     world.run(until: world.now + .seconds(60)) { _ in owner() != nil }
     guard let first = owner() else {
         Issue.record("nobody starts a datastore\n\(world.traceTail())")
@@ -298,10 +300,10 @@ func partitionedFounderIsReplacedAndRejoins() {
     #expect(world.clusterMembers == (0, 0), "the owner's time is not over")
     let others = world.run(until: world.now + .seconds(1_500)) { $0.clusterMembers == (3, 1) }
     #expect(others, "\(world.traceTail())")
-    #expect(world.status(of: first)?.founding.phase != .ready)
+    #expect(world.status(of: first)?.bootstrapping.phase != .ready)
     world.rejoin()
     expectConverged(world)
-    #expect(world.status(of: first)?.founding.generation == 2)
+    #expect(world.status(of: first)?.bootstrapping.generation == 2)
 }
 
 /// The halves never saw each other, and their discovery queries have backed off when the partition
@@ -309,7 +311,7 @@ func partitionedFounderIsReplacedAndRejoins() {
 @Test("Two halves bootstrap within a minute after a long initial partition", .needsReleaseBuild)
 func bootstrapsAfterLongInitialPartition() {
     var options = SimulationOptions(
-        seed: 3, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))
+        seed: 3, machines: 4, policy: BootstrapPolicy(voterLimit: 4, servers: 3))
     options.startSpread = .seconds(1)
     let world = Simulation(options: options)
     world.split([2, 3])
@@ -317,7 +319,7 @@ func bootstrapsAfterLongInitialPartition() {
     #expect(world.status(of: 0)?.peers.count == 1)
     world.heal()
     let founded = world.run(until: world.now + .seconds(60)) { world in
-        (0..<4).allSatisfy { world.status(of: $0)?.founding.phase == .ready }
+        (0..<4).allSatisfy { world.status(of: $0)?.bootstrapping.phase == .ready }
     }
     #expect(founded, "\(world.traceTail())")
 }

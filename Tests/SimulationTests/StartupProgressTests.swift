@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import NetAddress
@@ -40,7 +40,7 @@ struct StartupProgressTests {
         for index in 0..<3 {
             let world = Simulation(
                 options: SimulationOptions(
-                    seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+                    seed: 11, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
             var progress = StartupProgress(wantsCluster: true, at: world.clock(of: index).boot)
             let told = listen(to: index, &progress, in: world, for: .seconds(240))
             let trace = told.flatMap(\.report.lines).joined(separator: "\n")
@@ -85,7 +85,8 @@ struct StartupProgressTests {
     @Test("An isolated node reports waiting after 15 s, with advice, and rarely repeats it")
     func isolatedNodeReportsWaiting() throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 13, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(
+                seed: 13, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
         world.split([0])
         let began = world.clock(of: 0).boot
         var progress = StartupProgress(wantsCluster: true, at: began)
@@ -118,7 +119,7 @@ struct StartupProgressTests {
 
     @Test("A bootstrap that waits for the operator reports the command to run")
     func waitingForOperator() throws {
-        var policy = GenesisPolicy(voterLimit: 2)
+        var policy = BootstrapPolicy(voterLimit: 2)
         policy.mode = .external
         let world = Simulation(options: SimulationOptions(seed: 14, machines: 2, policy: policy))
         var progress = StartupProgress(wantsCluster: true, at: world.clock(of: 0).boot)
@@ -146,7 +147,8 @@ struct StartupProgressTests {
     @Test("A bootstrap that lacks a voter names the machine that runs without a datastore")
     func namesIdleMachine() throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 15, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(
+                seed: 15, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
         world.changeSettings(of: 2) { $0.clusterKind = .none }
         for (seconds, level) in [(10, Diagnostic.Level.waiting), (180, .problem)] {
             world.run(until: world.now + .seconds(seconds))

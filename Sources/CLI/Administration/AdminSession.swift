@@ -6,8 +6,8 @@ import LinuxIO
 import Membership
 import MeshBase
 import Operations
-import RecoveryPlanning
 import ProcessSupport
+import RecoveryPlanning
 
 /// An admin key and a node's view of the mesh. Every command in Commands/ takes these steps:
 ///

@@ -60,8 +60,8 @@ extension TrustModel {
 
     /// Finds the machines with these hostnames, DNS names, addresses, node IDs or prefixes of node IDs, without duplicates.
     ///
-    /// - Parameter orStrangers: whether a full ID may belong to a node that is not a member.
-    package func members(_ names: [String], _ option: String, orStrangers: Bool = false)
+    /// - Parameter orNonMembers: whether a full ID may belong to a node that is not a member.
+    package func members(_ names: [String], _ option: String, orNonMembers: Bool = false)
         throws(CommandFailure) -> [TrustMemberModel]
     {
         var resolver = MachineResolver(minimumDigits: 4, zone: zone)
@@ -81,13 +81,13 @@ extension TrustModel {
             } catch {
                 throw .usageError(option, error.message, fix: error.fix)
             }
-            guard let id, orStrangers || known[id] != nil else {
+            guard let id, orNonMembers || known[id] != nil else {
                 throw .usageError(
                     option, "no member matches \(name.prefix(80).description.printable)",
                     fix: "run `edgevpn-swift peers --all` to list the members"
-                        + (orStrangers ? "; for any other machine, pass its full ID" : ""))
+                        + (orNonMembers ? "; for any other machine, pass its full ID" : ""))
             }
-            if seen.insert(id).inserted { found.append(known[id] ?? stranger("\(id)")) }
+            if seen.insert(id).inserted { found.append(known[id] ?? nonMember("\(id)")) }
         }
         return found
     }
@@ -101,17 +101,17 @@ extension TrustModel {
     package func admissionTargets(_ names: [String], setsGroups: Bool) throws(CommandFailure)
         -> Set<NodeID>
     {
-        let ids = setsGroups ? try members(names, "ID", orStrangers: true).map(\.id) : names
+        let ids = setsGroups ? try members(names, "ID", orNonMembers: true).map(\.id) : names
         var nodes: Set<NodeID> = []
         for id in ids { nodes.insert(try nodeID(id, "ID")) }
         return nodes
     }
 
-    private func stranger(_ id: String) -> TrustMemberModel {
-        var stranger = TrustMemberModel(id: id, hostname: nil)
-        stranger.credential = pending.first { $0.id == id }?.credential
-        stranger.online = false
-        return stranger
+    private func nonMember(_ id: String) -> TrustMemberModel {
+        var nonMember = TrustMemberModel(id: id, hostname: nil)
+        nonMember.credential = pending.first { $0.id == id }?.credential
+        nonMember.online = false
+        return nonMember
     }
 
     /// Returns the members of `candidates` that do not stay. The responding node always stays.

@@ -9,7 +9,7 @@ import ProcessSupport
 
 extension DemoRunner {
     /// Waits until all nodes agree on the founder and its claim is certified.
-    mutating func watchFounding() async throws -> String {
+    mutating func watchBootstrap() async throws -> String {
         try await wait(upTo: .seconds(90)) { show in
             await show.refresh()
             let clusters = show.statuses.compactMap { $0?.cluster }

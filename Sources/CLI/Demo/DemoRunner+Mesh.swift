@@ -1,5 +1,5 @@
+import Bootstrap
 import Configuration
-import Consensus
 import FoundationEssentials
 import Glibc
 import HTTPAPI
@@ -37,7 +37,7 @@ extension DemoRunner {
         request.name = "demo"
         request.dht = .off
         if cluster == .etcd {
-            var mode = GenesisPolicy.Mode.count
+            var mode = BootstrapPolicy.Mode.count
             if lab.nodes.count == 1 {
                 // A single voter bootstraps automatically only if the token designates it.
                 let text = try lab.run(
@@ -50,7 +50,7 @@ extension DemoRunner {
                 }
                 mode = .designated(NodeID(id))
             }
-            request.policy = GenesisPolicy(
+            request.policy = BootstrapPolicy(
                 mode: mode, voterLimit: lab.nodes.count, servers: servers)
         }
         var random = SystemRandomNumberGenerator()

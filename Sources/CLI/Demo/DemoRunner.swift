@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Glibc
 import HTTPAPI
 import LinuxIO
@@ -79,7 +79,7 @@ struct DemoRunner {
         steps.append(("replicate a ledger entry", { try await $0.shareEntry() }))
         if cluster == .etcd {
             steps += [
-                ("elect one founder", { try await $0.watchFounding() }),
+                ("elect one founder", { try await $0.watchBootstrap() }),
                 ("join the etcd cluster", { try await $0.watchMembers() }),
                 ("replicate an etcd key", { try await $0.shareValue() }),
             ]

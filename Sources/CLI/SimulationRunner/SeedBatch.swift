@@ -82,7 +82,7 @@ package struct SeedBatchReport: Encodable {
     package var text: String {
         let mean = seeds == 0 ? 0 : events / seeds
         var text = "\(seeds) scenarios, \(events) events, \(mean) each"
-        if world == SimulationKind.founding.rawValue {
+        if world == SimulationKind.bootstrapping.rawValue {
             text +=
                 "; \(decided) decided after the faults ended, \(whole) with all servers and "
                 + "agents"

@@ -15,10 +15,10 @@ package struct SimulationReport: Encodable {
 }
 
 extension SimulationReport {
-    init(_ world: FoundingSimulation) {
+    init(_ world: BootstrapSimulation) {
         headline = world.headline
         lines = world.trace
-        standing = world.standing
+        standing = world.statusLines
         events = world.eventCount
         violation = world.violation
     }
@@ -34,7 +34,7 @@ extension SimulationReport {
     init(_ replay: NodeLogReplay) {
         headline = "bootstrap log of a node" + (replay.isFull ? ", up to its size limit" : "")
         lines = replay.trace
-        standing = replay.standing
+        standing = replay.statusLines
         events = replay.steps
         violation = replay.violation
         replaysExactly = replay.difference == nil

@@ -16,13 +16,13 @@ package struct SimulationRun {
     /// - Parameter log: a file for every event of a bootstrap scenario.
     package func simulate(_ seed: UInt64, log: String? = nil) throws -> SimulationReport {
         switch world {
-        case .founding:
-            let world = FoundingSimulation(seed: seed, keeping: log == nil ? .trace : .everything)
+        case .bootstrapping:
+            let world = BootstrapSimulation(seed: seed, keeping: log == nil ? .trace : .everything)
             world.run(steps: steps ?? .max)
-            if let log { try save(FoundingLog.lines(of: world), to: log) }
+            if let log { try save(BootstrapLog.lines(of: world), to: log) }
             return SimulationReport(world)
         case .crowds:
-            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .trace)
+            let world = BootstrapSimulation(scenario: .crowded(seed), seed: seed, keeping: .trace)
             world.run(steps: steps ?? .max)
             return SimulationReport(world)
         case .leases:
@@ -40,9 +40,9 @@ package struct SimulationRun {
     package func replayLog(_ file: String) throws -> SimulationReport {
         let text = try contents(of: file, option: "--replay")
         if NodeLogReplay.recognizes(text) { return try replayNodeLog(text, file) }
-        let log: FoundingLog
-        do throws(FoundingLogProblem) {
-            log = try FoundingLog(text)
+        let log: BootstrapLog
+        do throws(BootstrapLogProblem) {
+            log = try BootstrapLog(text)
         } catch {
             throw CommandFailure.usageError(
                 "--replay", "\(file): \(error)",
@@ -57,7 +57,7 @@ package struct SimulationRun {
 
     private func replayNodeLog(_ text: String, _ file: String) throws -> SimulationReport {
         let replay: NodeLogReplay
-        do throws(FoundingLogProblem) {
+        do throws(BootstrapLogProblem) {
             replay = try NodeLogReplay(
                 text, steps: steps ?? .max, datastores: Datastore.kinds)
         } catch {

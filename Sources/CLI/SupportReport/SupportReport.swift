@@ -2,8 +2,8 @@ import Configuration
 import Daemon
 import HTTPAPI
 import LinuxIO
-import MeshNode
 import MeshBase
+import MeshNode
 import Operations
 import ProcessSupport
 

@@ -119,14 +119,14 @@ struct TunnelControl {
             return poller
         }
         while true {
-            step(report) { device, now, random, actions in
-                device.timeout(at: now, random: &random, into: &actions)
+            step(report) { device, context in
+                device.timeout(&context)
             }
             let ready = poller.wait(until: device.deadline)
             if ready.contains(5), generation.takeChange() {
-                step(report) { device, now, random, actions in
-                    random.stir(SystemRandom.bytes32())
-                    device.discardSessions(at: now, random: &random, into: &actions)
+                step(report) { device, context in
+                    context.random.stir(SystemRandom.bytes32())
+                    device.discardSessions(&context)
                 }
             }
             // Apply key changes first, because the command that sets a key may be the last hook.
@@ -197,8 +197,8 @@ struct TunnelControl {
             $0.endpointSerial &+= 1
         }
         refreshPathLimits()
-        step(report) { device, now, random, actions in
-            device.connect(peer, at: now, random: &random, into: &actions)
+        step(report) { device, context in
+            device.connect(peer, &context)
         }
     }
 
@@ -206,16 +206,14 @@ struct TunnelControl {
         var events: [DataPlaneEvent] = []
         plane.drainEvents { events.append($0) }
         for event in events {
-            step(report) { device, now, random, actions in
+            step(report) { device, context in
                 switch event {
                 case .datagram(let bytes, let source):
-                    device.receive(
-                        bytes, from: source, at: now, random: &random, into: &actions)
+                    device.receive(bytes, from: source, &context)
                 case .sessionWanted(let peer):
-                    device.connect(peer, at: now, random: &random, into: &actions)
+                    device.connect(peer, &context)
                 case .sessionConfirmed(_, let index):
-                    device.sessionConfirmed(
-                        localIndex: index, at: now, random: &random, into: &actions)
+                    device.sessionConfirmed(localIndex: index, &context)
                 case .endpointMoved(let peer, let address):
                     device.endpointMoved(peer, to: address)
                 // A plain WireGuard peer has no control frames, and cannot report what it receives.
@@ -233,7 +231,7 @@ struct TunnelControl {
 
     private mutating func step(
         _ report: (TunnelReport) -> Void,
-        _ body: (inout TunnelDevice, Now, inout SeededGenerator, inout [TunnelAction]) -> Void
+        _ body: (inout TunnelDevice, inout TunnelContext) -> Void
     ) {
         let now = SystemClock.now()
         if nextReseed <= now.boot {
@@ -242,7 +240,7 @@ struct TunnelControl {
             refreshPathLimits()
         }
         var actions: [TunnelAction] = []
-        body(&device, now, &random, &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { body(&device, &$0) }
         for action in actions { carryOut(action, report) }
         if isChanged { publish() }
     }

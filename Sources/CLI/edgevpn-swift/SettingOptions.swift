@@ -80,7 +80,7 @@ final class StartOnlyOptions: ParsableArguments {
     @Option(.k3sBinary) var k3sBinary: Setting?
     @Option(.k3sDataDirectory) var k3sDataDirectory: Setting?
     @Option(.k3sConfigDirectory) var k3sConfigDirectory: Setting?
-    @Option(.foundingLog) var foundingLog: Setting?
+    @Option(.bootstrapLog) var bootstrapLog: Setting?
     @Option(.cloudConfig, parsing: .upToNextOption) var cloudConfig: [Setting] = []
     @Option(.apiSocketGroup) var apiSocketGroup: Setting?
     @Option(.apiSocketMode) var apiSocketMode: Setting?

@@ -40,7 +40,7 @@ struct SimulateCommand: AsyncParsableCommand {
             "Select the kind of scenario: founding (cluster bootstrap), crowds (bootstrap with "
                 + "more machines than the policy allows), leases, or nodes (complete nodes).",
             valueName: "kind"))
-    var world = SimulationKind.founding
+    var world = SimulationKind.bootstrapping
 
     @Option(help: ArgumentHelp("Write every event to this file.", valueName: "file"))
     var log: String?
@@ -78,10 +78,10 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--seeds must be at least 1, and --first plus --seeds must fit in 64 bits")
         }
-        if log != nil, seed == nil || world != .founding {
+        if log != nil, seed == nil || world != .bootstrapping {
             throw ValidationError("--log requires --seed and --world founding")
         }
-        if replay != nil, world != .founding {
+        if replay != nil, world != .bootstrapping {
             throw ValidationError("--replay requires --world founding")
         }
         if steps != nil, seeds != nil || world == .nodes {

@@ -16,7 +16,7 @@ package struct InstalledToken: Service {
     package func run() async throws {
         let interval: Duration =
             runtime.options.settings.runsDatastore ? .milliseconds(250) : .seconds(10)
-        while await runtime.read({ $0.cluster.founding.readyCAHash == nil }) {
+        while await runtime.read({ $0.cluster.bootstrapping.readyCAHash == nil }) {
             try await Task.sleep(for: interval)
         }
         try await runBlocking { [self] in

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 /// Executes the cluster planner's commands on this machine. The CLI injects the real executor; a
 /// node without a datastore uses ``NoOpExecutor``.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import HostNetwork
 import LinuxIO
 import Logging
@@ -23,7 +23,7 @@ package protocol NodePrivileges: Sendable {
     /// The address with which this machine joined its datastore.
     func clusterAddress(stateDirectory: String) -> IPAddress?
     /// Returns a descriptor for a ``BoundedTextFile``.
-    func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32
+    func createBootstrapLog(_ path: String) throws(SystemCallError) -> Int32
     /// Returns a descriptor for the table of pinned flows.
     func openFlowFile(interface: String) throws(SystemCallError) -> Int32
     func startDeviceGuard(_ interface: String, pinFile: String?) throws(SystemCallError)
@@ -66,7 +66,7 @@ package struct OwnPrivileges: NodePrivileges {
         }
     }
 
-    package func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {
+    package func createBootstrapLog(_ path: String) throws(SystemCallError) -> Int32 {
         try BoundedTextFile.create(path)
     }
 

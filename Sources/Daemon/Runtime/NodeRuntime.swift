@@ -1,7 +1,6 @@
+import Bootstrap
 import BridgedSockets
-import ClusterPlan
 import Configuration
-import Consensus
 import DNSService
 import HostNetwork
 import Ledger
@@ -51,7 +50,7 @@ package actor NodeRuntime {
     var leaseWatches: LeaseWatches = LeaseWatches()
     nonisolated let concession: Concession = Concession()
     private let progress: ProgressLog
-    private var foundingLog: FoundingLogFile
+    private var bootstrapLog: BootstrapLogFile
     package nonisolated let missingParts: MissingParts
 
     nonisolated let interface: PersistentDevice?
@@ -109,7 +108,7 @@ package actor NodeRuntime {
         progress = ProgressLog(
             wantsCluster: configuration.clusterKind != .none && configuration.clusterRole != .none,
             logger: parts.logger)
-        foundingLog = parts.foundingLog
+        bootstrapLog = parts.bootstrapLog
         missingParts = parts.missingParts
         interface = parts.interface
         changes = parts.changes
@@ -307,7 +306,7 @@ package actor NodeRuntime {
             case .log(let level, let text):
                 logger.log(level: level.loggerLevel, "\(text)")
             case .record(let lines):
-                if let end = foundingLog.append(lines) {
+                if let end = bootstrapLog.append(lines) {
                     logger.warning("stopped writing the bootstrap log: \(end)")
                 }
             }

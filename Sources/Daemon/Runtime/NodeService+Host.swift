@@ -1,5 +1,5 @@
 import BridgedSockets
-import ClusterPlan
+import ClusterModel
 import Configuration
 import DNSService
 import HostNetwork

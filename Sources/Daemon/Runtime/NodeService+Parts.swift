@@ -37,12 +37,12 @@ extension NodeService {
     }
 
     /// A replay needs the log from the start, so a failure is not retried.
-    static func openFoundingLog(
+    static func openBootstrapLog(
         _ path: String?, _ privileges: any NodePrivileges, _ parts: MissingParts
-    ) -> FoundingLogFile {
-        guard let path else { return FoundingLogFile() }
+    ) -> BootstrapLogFile {
+        guard let path else { return BootstrapLogFile() }
         do throws(SystemCallError) {
-            return FoundingLogFile(path, descriptor: try privileges.createFoundingLog(path))
+            return BootstrapLogFile(path, descriptor: try privileges.createBootstrapLog(path))
         } catch {
             let repair: Remedy.Action =
                 error.isMissing
@@ -53,7 +53,7 @@ extension NodeService {
                 Diagnostic(
                     .bootstrapLogUnavailable, "cannot write the bootstrap log: \(error)",
                     remedy: Remedy(repair).then(.restartNode())))
-            return FoundingLogFile()
+            return BootstrapLogFile()
         }
     }
 }

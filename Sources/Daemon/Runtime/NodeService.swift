@@ -1,5 +1,5 @@
 import BridgedSockets
-import ClusterPlan
+import ClusterModel
 import Configuration
 import Cryptography
 import DNS
@@ -140,7 +140,7 @@ package final class NodeService: Service {
         }
 
         let parts = MissingParts(logger: logger)
-        let foundingLog = NodeService.openFoundingLog(config.foundingLog, privileges, parts)
+        let bootstrapLog = NodeService.openBootstrapLog(config.bootstrapLog, privileges, parts)
         if let proxy { NodeService.openListeners(of: proxy, parts) }
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate,
@@ -161,7 +161,7 @@ package final class NodeService: Service {
         configuration.outsideNetworks =
             (try? OutsideNetwork.current(except: device?.name)) ?? []
         configuration.canOpenSockets = true
-        configuration.keepsFoundingLog = config.foundingLog != nil
+        configuration.keepsBootstrapLog = config.bootstrapLog != nil
         configuration.pods =
             device.flatMap {
                 LocalPods.current(
@@ -253,7 +253,7 @@ package final class NodeService: Service {
                 exposure: exposure, host: host, privileges: privileges,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewaySockets: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
-                foundingLog: foundingLog, missingParts: parts))
+                bootstrapLog: bootstrapLog, missingParts: parts))
         box.runtime = runtime
     }
 
@@ -354,7 +354,7 @@ struct NodeComponents: ~Copyable {
     let proxy: MeshProxy?
     let gatewaySockets: GatewaySockets?
     let logger: Logger
-    let foundingLog: FoundingLogFile
+    let bootstrapLog: BootstrapLogFile
     let missingParts: MissingParts
 }
 

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import Ledger
 import LinuxIO
@@ -18,9 +18,9 @@ import WireGuard
 /// it if it is lost. In a running node, the control thread writes the votes, and ``StateWriter`` the rest.
 package final class NodeStore {
     package let directory: StateDirectory
-    private let founding: RegisterFile
+    private let bootstrapping: RegisterFile
     package let leases: LeaseStore
-    /// All files but `founding` are written through it.
+    /// All files but `bootstrapping` are written through it.
     package let disk: TimeLimitedFileSystem
     let revocations: AtomicFile
     private let ledger: LedgerFile
@@ -53,7 +53,7 @@ package final class NodeStore {
     /// What had to be repaired, for the log.
     package private(set) var notes: [String] = []
 
-    private static let foundingKind = FileKind(tag: "EVfo", version: 1)
+    private static let bootstrapKind = FileKind(tag: "EVfo", version: 1)
     private static let ledgerKind = FileKind(tag: "EVle", version: 1)
 
     package init(_ unlimited: StateDirectory) throws(StorageError) {
@@ -71,8 +71,8 @@ package final class NodeStore {
         // A machine with a certificate may have voted, so a missing register means lost votes. A
         // bootstrap vote cannot be undone, so its write has no time limit.
         let (register, damage) = try RegisterFile.openVotes(
-            "founding", Self.foundingKind, mayCreate: !hasCertificate, in: unlimited)
-        (founding, hasLostVotes) = (register, damage != nil)
+            "founding", Self.bootstrapKind, mayCreate: !hasCertificate, in: unlimited)
+        (bootstrapping, hasLostVotes) = (register, damage != nil)
         if let damage { notes.append("\(damage); this node will never vote again") }
         leases = try LeaseStore(directory)
         if let damage = leases.damage {
@@ -103,14 +103,14 @@ package final class NodeStore {
             try defaults.store([NodeStore.currentDefaults])
             defaultsVersion = NodeStore.currentDefaults
         }
-        savesVotes = founding.isWritable && leases.isWritable
+        savesVotes = bootstrapping.isWritable && leases.isWritable
         if !savesVotes {
             notes.append(
                 "\(directory.path) is read-only or out of space: this node will not vote until it restarts"
             )
         }
         quarantine = NodeStore.savedQuarantine(in: directory)
-        restored.founding = founding.value
+        restored.bootstrapping = bootstrapping.value
         restored.ledgerEntries = recovery.records
         if let payload = try timestamp.load()?.payload {
             var reader = ByteReader(payload)
@@ -144,7 +144,7 @@ package final class NodeStore {
         throws(StorageError)
     {
         switch record {
-        case .founding(let bytes): if savesVotes { try founding.store(bytes) }
+        case .bootstrapping(let bytes): if savesVotes { try bootstrapping.store(bytes) }
         case .leases(let bytes): if savesVotes { leases.write(bytes) }
         case .leaseVoters(let bytes): if leases.accept(voters: bytes) { save(record) }
         default: save(record)
@@ -154,7 +154,7 @@ package final class NodeStore {
     /// Persists a record that is not a vote, or queues it if the disk fails.
     package func save(_ record: DurableRecord) {
         switch record {
-        case .founding, .leases: preconditionFailure("write(_:others:) keeps the votes")
+        case .bootstrapping, .leases: preconditionFailure("write(_:others:) keeps the votes")
         case .leaseVoters(let bytes): replace(leases.votersFile, with: bytes)
         case .certificate(let bytes): replace(membership, with: bytes)
         case .ledgerEntry(let bytes): append([bytes])
@@ -362,9 +362,9 @@ package final class NodeStore {
 
     /// Returns the bootstrap generation that a node has saved, or 0. Works while that node runs.
     package static func savedGeneration(inStateDirectory path: String) -> UInt32 {
-        [StateFile.founding, .foundingAmnesiac].compactMap { file in
-            RegisterFile.read(at: "\(path)/\(file.rawValue)", kind: foundingKind)
-                .flatMap { try? FoundingRecord(decoding: $0).generation }
+        [StateFile.bootstrapping, .bootstrapAmnesiac].compactMap { file in
+            RegisterFile.read(at: "\(path)/\(file.rawValue)", kind: bootstrapKind)
+                .flatMap { try? BootstrapRecord(decoding: $0).generation }
         }.max() ?? 0
     }
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Storage
 
 /// The calls of ``FileSystem`` that take a path. The others work on the descriptor that `open` returns.

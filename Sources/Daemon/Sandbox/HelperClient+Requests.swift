@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Configuration
 import Cryptography
 import Daemon
@@ -43,8 +43,8 @@ extension HelperClient: NodeSandbox, KernelBroker {
         try descriptor(.openFlowFile)
     }
 
-    func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {
-        try descriptor(.createFoundingLog)
+    func createBootstrapLog(_ path: String) throws(SystemCallError) -> Int32 {
+        try descriptor(.createBootstrapLog)
     }
 
     func steer(

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Configuration
 import Glibc
 import HostNetwork
@@ -25,7 +25,7 @@ package enum HelperRequest: Codable, Sendable {
     case apiToken(isReadOnly: Bool)
     case bindAPISocket
     case removeAPISocket
-    case createFoundingLog
+    case createBootstrapLog
 
     case openTunDevice
     case openFlowFile

@@ -60,8 +60,8 @@ extension RootHelper {
             if session.withLock({ exchange(&$0.hasAPISocket, with: false) }) {
                 unlink(try apiSocket())
             }
-        case .createFoundingLog:
-            return descriptor(try own.createFoundingLog(require(options.foundingLog)))
+        case .createBootstrapLog:
+            return descriptor(try own.createBootstrapLog(require(options.bootstrapLog)))
         case .openTunDevice:
             _ = try require(options.interfaceName)
             return descriptor(try TunDevice.openControlDevice())
@@ -175,7 +175,7 @@ extension RootHelper {
             session.datastore?.inputPolicy = InputFilePolicy(
                 user: setup.user, group: setup.group,
                 sharedFiles: policy.writablePaths + setup.outputFiles
-                    + [options.foundingLog].compactMap { $0 })
+                    + [options.bootstrapLog].compactMap { $0 })
             return true
         }
         guard isStarted else { throw rejection("a request to start the datastore") }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Glibc
 
 /// The operator's hooks, which run before and after the datastore's first start on this machine.

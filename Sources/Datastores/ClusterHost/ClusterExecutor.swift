@@ -1,5 +1,5 @@
 import CProcess
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -126,13 +126,13 @@ final class CommandMailbox: Sendable {
     }
 
     private enum Entry: Sendable {
-        case letter(MailboxMessage)
+        case message(MailboxMessage)
         /// A job that the queue runs itself, in order.
         case job(@Sendable () -> Void)
 
         var isUrgent: Bool {
             switch self {
-            case .letter(let letter): letter.isUrgent
+            case .message(let message): message.isUrgent
             case .job: false
             }
         }
@@ -163,8 +163,8 @@ final class CommandMailbox: Sendable {
         close(end)
     }
 
-    func post(_ letter: MailboxMessage) {
-        post(Entry.letter(letter))
+    func post(_ message: MailboxMessage) {
+        post(Entry.message(message))
     }
 
     func post(_ job: @escaping @Sendable () -> Void) {
@@ -195,7 +195,7 @@ final class CommandMailbox: Sendable {
             if !urgentLeft { _ = eventfd_read(interrupt, &count) }
             switch entry {
             case .job(let job): job()
-            case .letter(let letter): return letter
+            case .message(let message): return message
             }
         }
     }
@@ -206,7 +206,7 @@ final class CommandMailbox: Sendable {
         state.withLock { state in
             var deadlines: [BootInstant] = []
             state.entries.removeAll { entry in
-                guard case .letter(.command(.extendDeadline(let deadline))) = entry else {
+                guard case .message(.command(.extendDeadline(let deadline))) = entry else {
                     return false
                 }
                 deadlines.append(deadline)

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import NetAddress
 
@@ -26,7 +26,7 @@ struct HostPaths: Sendable {
 /// This machine's persistent cluster state.
 struct HostRecord: Equatable {
     enum Phase: String {
-        case founding, joining, server, agent
+        case bootstrapping = "founding", joining, server, agent
     }
 
     var phase: Phase

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Logging
 import MeshBase
@@ -78,7 +78,7 @@ package struct DaemonOptions: Hashable, Sendable {
     package var usesSandbox = true
 
     /// The path of the bootstrap log; `nil` disables it.
-    package var foundingLog: String?
+    package var bootstrapLog: String?
     package var logLevel = Logger.Level.info
     package var logFormat: LogFormat = .text
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 /// A mesh port that forwards to a local server that listens only on loopback.
 package struct ExposedPort: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Logging
 import MeshBase
 import MeshNode
@@ -62,11 +62,11 @@ extension NodeOption {
     ) { $0.renewsCertificates = $1 }
     .settable(by: .localCommand)
 
-    package static let foundingLog = NodeOption(
+    package static let bootstrapLog = NodeOption(
         "bootstrap-log", "file",
         "Record the cluster bootstrap in this file, for `simulate --replay`. (default: none)",
         takes: "an absolute path", absolutePath
-    ) { $0.foundingLog = $1 }
+    ) { $0.bootstrapLog = $1 }
 
     package static let api = NodeOption(
         "api", "address",

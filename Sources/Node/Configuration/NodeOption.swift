@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The definition of an option of `up`: its names, its help, its accepted values and how it sets
@@ -153,7 +153,7 @@ extension NodeOption: CaseIterable {
         offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, aes, packetCipher, cluster, role,
         site, keepBackups, renewCertificates,
-        initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
+        initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, bootstrapLog, cloudConfig,
         sandbox, logLevel, logFormat,
     ]
 

@@ -112,9 +112,9 @@ package struct CloudConfig: Hashable, Sendable {
         virtualAddress = reader.text("kubevip.eip")
         virtualAddressKeys = reader.keysInUse(below: "kubevip")
         stages = files.flatMap(\.stages)
-        let strangers = reader.strangers()
-        warnings = strangers.map(\.warning)
-        unknownClusterKeys = strangers.filter(\.shapesCluster).map(\.warning)
+        let unknownKeys = reader.unknownKeys()
+        warnings = unknownKeys.map(\.warning)
+        unknownClusterKeys = unknownKeys.filter(\.shapesCluster).map(\.warning)
         problems += reader.problems
         guard problems.isEmpty else { throw ConfigErrors(problems) }
     }

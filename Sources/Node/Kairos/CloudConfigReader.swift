@@ -47,7 +47,7 @@ struct CloudConfigReader {
     }
 
     /// Returns a warning for each unknown key, and whether the key may be meant to shape the cluster.
-    func strangers() -> [(warning: ConfigError, shapesCluster: Bool)] {
+    func unknownKeys() -> [(warning: ConfigError, shapesCluster: Bool)] {
         CloudConfig.keys.keys.sorted().flatMap {
             path -> [(warning: ConfigError, shapesCluster: Bool)] in
             guard let known = CloudConfig.keys[path],

@@ -1,5 +1,5 @@
-import MeshBase
 import Configuration
+import MeshBase
 import YAML
 
 /// The `k3s` and `k3s-agent` sections, as the contents of K3s' files. Both roles are kept, because

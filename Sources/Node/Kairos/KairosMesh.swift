@@ -1,5 +1,5 @@
+import Bootstrap
 import Configuration
-import Consensus
 import MeshBase
 import MeshNode
 import YAML
@@ -85,7 +85,7 @@ struct KairosMesh {
 
     /// Kairos waits for `minimum_nodes` machines before it picks a master. Here, that many machines
     /// vote.
-    private func policy(_ notes: inout KairosDiagnostics) -> GenesisPolicy? {
+    private func policy(_ notes: inout KairosDiagnostics) -> BootstrapPolicy? {
         let servers = mesh.hasSeveralMasters ? 1 + (mesh.additionalMasters?.value ?? 2) : 1
         if let further = mesh.additionalMasters, servers.isMultiple(of: 2) {
             notes.fail(
@@ -95,10 +95,10 @@ struct KairosMesh {
         }
         // Kairos' own default is 2.
         let minimum = mesh.minimumNodes.flatMap { $0.value == 0 ? nil : $0.value } ?? 2
-        let policy = GenesisPolicy(voterLimit: max(minimum, servers), servers: servers)
+        let policy = BootstrapPolicy(voterLimit: max(minimum, servers), servers: servers)
         guard policy.problems.isEmpty else {
             let source = minimum >= servers ? mesh.minimumNodes : mesh.additionalMasters
-            let limit = GenesisPolicy.voterLimitMaximum
+            let limit = BootstrapPolicy.voterLimitMaximum
             if let source {
                 notes.fail(
                     source, "\(source.value) machines are too many to elect a founder",

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import Ledger
 import Membership
@@ -32,7 +32,7 @@ extension Node {
             guard let found = members[member] else { return }
             reachability.dataSent(to: member, found, at: now)
             guard let restart = reachability.paths.restartTime(of: member) else { return }
-            membership.replaceSession(with: found, lostAt: restart, &context)
+            peering.replaceSession(with: found, lostAt: restart, &context)
         case .tunnelPacketReceived(let member, let address):
             guard reachability.exclusion(of: address) == nil else { return }
             let former = reachability.paths.address(of: member)
@@ -40,46 +40,46 @@ extension Node {
                 member, from: address, members[member]?.activity, &context)
             // Undo the tunnel's own roaming. A new selection has its own event.
             guard let former, former == reachability.paths.address(of: member) else { return }
-            membership.setEndpoint(of: member, to: former, &context)
+            peering.setEndpoint(of: member, to: former, &context)
         case .tunnelFailed(let member): reachability.paths.tunnelFailed(to: member, at: now)
         case .rendezvousFound(let records):
-            reachability.contact(records, among: membership, &context)
+            reachability.contact(records, among: peering, &context)
         case .pathTimersDue:
-            reachability.runPathTimers(among: members, grace: membership.swim.lag.grace, &context)
+            reachability.runPathTimers(among: members, grace: peering.swim.lag.grace, &context)
 
         case .path(let action): handle(action)
         case .introduced(let introduction):
             let member = introduction.peer.node
             guard members[member] != nil else { return }
-            if membership.isNews(introduction) {
+            if peering.isNews(introduction) {
                 cluster.recordCapabilities(introduction.capabilities, of: member, &context)
             }
             reachability.addMemberNode(introduction, at: now)
-            membership.recordIntroduction(
+            peering.recordIntroduction(
                 introduction, path: reachability.selectedPath(to: member), &context)
         case .handshake(let datagram, let source):
-            membership.receiveHandshake(datagram, from: source, &context)
+            peering.receiveHandshake(datagram, from: source, &context)
         case .handshakeNeeded(let member):
             reachability.paths.keepAlive(member, candidates: [], at: now)
             let isConfirmed = reachability.paths.isConfirmed(member, at: now)
-            membership.beginHandshake(with: member, isPathConfirmed: isConfirmed, &context)
+            peering.beginHandshake(with: member, isPathConfirmed: isConfirmed, &context)
         case .tunnel(let change):
-            membership.tunnelChanged(change, &context)
+            peering.tunnelChanged(change, &context)
             guests.tunnelChanged(change, &context)
             guard let peer = restricted.tunnelChanged(change) else { return }
             trust.update(&context) { $0.connect(peer, isForced: true, at: $1.boot, into: &$2) }
         case .frame(let frame, let member):
-            membership.send(frame, to: member, &context)
+            peering.send(frame, to: member, &context)
             restricted.send(frame, to: member, &context)
         case .frameReceived(let frame, let member, let path): receive(frame, from: member, on: path)
         case .certificateFound(let certificate, let isHeard):
             guard trust.rules.accepts(certificate),
-                membership.admit(certificate, isHeard: isHeard, &context)
+                peering.admit(certificate, isHeard: isHeard, &context)
             else { return }
             if isHeard { records.ledger.markSeenAlive(certificate.nodeID) }
         case .keyContested(let certificate, let holder):
             guard !reachability.paths.hasProvenKey(holder) else { return }
-            if let former = membership.keys.addClaimant(certificate) {
+            if let former = peering.keys.addClaimant(certificate) {
                 reachability.forget(former, &context)
             }
             // The claimant's messages can now be decrypted, if it really holds that key.
@@ -89,11 +89,11 @@ extension Node {
             // A member can also present a certificate that does not count.
             guard members[certificate.nodeID] == nil else { return }
             trust.rejected.add(certificate, from: address, at: context.now.wall)
-        case .unadmittedNodeAlive(let stranger): records.findCertificate(of: stranger, &context)
+        case .unadmittedNodeAlive(let nonMember): records.findCertificate(of: nonMember, &context)
         case .entry(let entry, let isNew):
             if isNew, entry.owner != id { configuration.onApplyEntry?(sha256(entry.encode())) }
             switch entry.bucket {
-            case MachineRecord.bucket: membership.read(entry, &context)
+            case MachineRecord.bucket: peering.read(entry, &context)
             case LedgerBucket.cluster where entry.key.hasPrefix(ServiceShard.keyPrefix):
                 context.revisions.services &+= 1
             case LedgerBucket.cluster where entry.key == ClusterEvidence.key: readEvidence(entry)
@@ -108,7 +108,7 @@ extension Node {
         case .entryErased(let key):
             records.forget(key, &context)
             if key.bucket == MachineRecord.bucket, key.key == MachineRecord.key {
-                membership.recordChanged(of: key.owner, nil, &context)
+                peering.recordChanged(of: key.owner, nil, &context)
             } else if key.bucket == LedgerBucket.cluster, key.owner != id {
                 if key.key == HistoryFact.key {
                     cluster.historyChanged(of: key.owner, to: nil, &context)
@@ -118,13 +118,15 @@ extension Node {
         case .clusterFact(let key, let value):
             records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &context)
             if key == ClusterFactKey.members { cluster.recordServers(records, &context) }
-        case .foundingChosen:
+        case .bootstrapChosen:
             for key in cluster.voidKeys(in: records.entries(bucket: LedgerBucket.cluster)) {
                 // The supersession voids an entry that cannot be deleted.
                 try? records.delete(bucket: LedgerBucket.cluster, key: key, &context)
             }
             let entries = records.ledger.entries(bucket: LedgerBucket.cluster)
-            if cluster.founding.readyCAHash == nil { cluster.rereadOrders(in: entries, &context) }
+            if cluster.bootstrapping.readyCAHash == nil {
+                cluster.rereadOrders(in: entries, &context)
+            }
             cluster.readDecisions(in: entries, &context)
         case .voterRoleGained:
             guard let renewed = trust.voterCertificate(for: configuration, &context) else { return }
@@ -135,7 +137,7 @@ extension Node {
             cluster.datastoreFounded(
                 caHash: caHash, facts, addressPlan: records.plans.index, &context)
         case .datastoreFailed(let reason):
-            cluster.stepFounding(.datastoreFailed(reason: reason), &context)
+            cluster.stepBootstrap(.datastoreFailed(reason: reason), &context)
         }
     }
 
@@ -144,27 +146,27 @@ extension Node {
         case .selected(let member, let address):
             let path = SelectedPath(
                 address: address, remote: reachability.paths.remote(of: address))
-            membership.pathSelected(path, for: member, &context)
-        case .pathLost(let member): membership.pathLost(to: member, &context)
+            peering.pathSelected(path, for: member, &context)
+        case .pathLost(let member): peering.pathLost(to: member, &context)
         case .pathBroke(let member):
             context.revisions.paths &+= 1
-            membership.swim.probeSoon(member, at: context.now.boot)
-            membership.monitor.doubt(member, in: membership.known, at: context.now.boot)
+            peering.swim.probeSoon(member, at: context.now.boot)
+            peering.monitor.doubt(member, in: peering.known, at: context.now.boot)
         case .pathRecovered(let member):
-            membership.resumeHandshake(with: member, at: context.now.boot)
+            peering.resumeHandshake(with: member, at: context.now.boot)
         case .pathFiltered(let member, let address):
             context.revisions.paths &+= 1
             let path = address.isRelayed ? "a relay" : "\(reachability.paths.remote(of: address))"
             context.log(
                 .notice,
-                "the path to member \(membership.label(of: member)) through \(path) responds to "
+                "the path to member \(peering.label(of: member)) through \(path) responds to "
                     + "probes but drops the tunnel's packets; looking for another path")
         case .probeTunnel(let member, let address, let id):
-            membership.probeTunnel(to: member, at: address, id: id, &context)
-        case .message(let member, let body): membership.receiveMessage(body, from: member, &context)
+            peering.probeTunnel(to: member, at: address, id: id, &context)
+        case .message(let member, let body): peering.receiveMessage(body, from: member, &context)
         case .keyProven(let member):
-            membership.keyProven(by: member, at: reachability.paths.address(of: member), &context)
-        case .restarted(let member): membership.forgetHandshakeTimestamp(of: member)
+            peering.keyProven(by: member, at: reachability.paths.address(of: member), &context)
+        case .restarted(let member): peering.forgetHandshakeTimestamp(of: member)
         case .helloRejected(let hello):
             acceptAdmission(in: hello)
             greetIfIsolated(hello)
@@ -176,8 +178,8 @@ extension Node {
             reachability.send(notice, for: hello, &context)
         case .welcomeRejected(let welcome):
             acceptAdmission(in: welcome)
-            guard restricted.open(welcome, trust.rules, membership, &context) else { return }
-            membership.connectRestrictedTunnel(welcome, &context)
+            guard restricted.open(welcome, trust.rules, peering, &context) else { return }
+            peering.connectRestrictedTunnel(welcome, &context)
         case .joinNotice(.clusterExists): foundCluster(.rejection)
         case .joinNotice(let notice): joins.receive(notice, &context)
         case .send, .sendWithTTL, .socket, .channelsChanged, .introduced, .rejected, .dropped,
@@ -192,10 +194,10 @@ extension Node {
         let body = frame.body
         switch frame.kind {
         case .ledger:
-            if membership.resumeReplication(for: sender) { updateReplication(with: sender) }
+            if peering.resumeReplication(for: sender) { updateReplication(with: sender) }
             records.receive(body, from: sender, &context)
             forgetting.forgottenByPeers.formUnion(records.ledger.takeForgottenByPeers())
-        case .founding: cluster.stepFounding(.message(body, from: sender), &context)
+        case .bootstrapping: cluster.stepBootstrap(.message(body, from: sender), &context)
         case .cluster: cluster.stepCoordinator(.message(body, from: sender), &context)
         case .adminLog: trust.receive(body, from: sender, among: members, &context)
         case .lease: cluster.receiveLease(body, from: sender, &context)
@@ -204,17 +206,17 @@ extension Node {
             if let request { trust.sponsor(request, key: joins.key, &context) }
         case .call:
             calls.receive(body, from: sender, access: machines.machineAccess(of: sender), &context)
-        case .ping: membership.send(frame.response(.pong, body), to: sender, &context)
+        case .ping: peering.send(frame.response(.pong, body), to: sender, &context)
         case .pathProbe:
-            membership.respond(toProbe: frame, of: sender, on: path, &context)
+            peering.respond(toProbe: frame, of: sender, on: path, &context)
             guard let path else { return }
             reachability.paths.tunnelProbed(by: sender, on: path, at: context.now.boot)
         case .pathAnswer:
-            membership.receivePathAnswer(frame.requestID, from: sender, &context)
+            peering.receivePathAnswer(frame.requestID, from: sender, &context)
             reachability.tunnelResponded(sender, to: frame.requestID, &context)
         case .pong where frame.requestID == RollCall.pingID:
             cluster.receiveRollCallResponse(from: sender, &context)
-        case .pong: membership.receivePong(frame.requestID, from: sender, &context)
+        case .pong: peering.receivePong(frame.requestID, from: sender, &context)
         }
     }
 }

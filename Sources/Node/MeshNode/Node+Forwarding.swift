@@ -1,5 +1,5 @@
 import AccessPolicy
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Membership
 import MeshBase
@@ -61,7 +61,7 @@ extension Node {
 
     /// Returns the ``forwarding`` entry of the member or guest that owns a session.
     package func forwarding(ofSession localIndex: UInt32) -> ForwardingPeer? {
-        if let member = membership.member(ofSession: localIndex) {
+        if let member = peering.member(ofSession: localIndex) {
             return forwarding(to: member, machines)
         }
         return otherForwarding.first { $0.receiving.contains { $0.localIndex == localIndex } }

@@ -1,6 +1,5 @@
 import AccessPolicy
 import AdminLog
-import ClusterPlan
 import DNS
 import Ledger
 import MeshBase
@@ -9,10 +8,10 @@ import NetAddress
 /// What the interpreter and the API read, besides the components' own properties.
 extension Node {
     /// All other nodes with a verified certificate.
-    package var members: [NodeID: Member] { membership.known.all }
+    package var members: [NodeID: Member] { peering.known.all }
     /// The members with which this node keeps permanent sessions.
     package var wantedSessions: Set<NodeID> {
-        membership.neighborhood.wantedSessions(in: membership.known)
+        peering.neighborhood.wantedSessions(in: peering.known)
     }
     package var ipv4: IPAddress? { records.address.ipv4 }
     package var ipv6: IPAddress { configuration.certificate.ipv6 }
@@ -23,7 +22,7 @@ extension Node {
     package var publishesUnderToken: Bool { reachability.secrets.publishesUnderToken }
     /// Whether the node uses the DHT, and no DHT node responds.
     package var isSearchingForDHT: Bool {
-        guard let dht = reachability.dht, !dht.duty.isPaused else { return false }
+        guard let dht = reachability.dht, !dht.work.isPaused else { return false }
         return dht.agent.node.nodeCount == 0 || !dht.agent.node.isOnline
     }
 
@@ -72,7 +71,7 @@ extension Node {
     }
 
     package func guestStatus(at now: BootInstant) -> [GuestStatus] {
-        guests.status(at: now, membership, records)
+        guests.status(at: now, peering, records)
     }
 
     package func guestAccess(via member: NodeID?) -> GuestAccess? {

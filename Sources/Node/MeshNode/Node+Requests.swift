@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import DNS
 import Ledger
@@ -29,7 +29,7 @@ extension Node {
     ) throws(GuestProblem) -> GuestStatus {
         let now = context.now.boot
         let address = records.freeAddress(for: NodeID(key.bytes), mesh, at: now)
-        try guests.validate(name.lowercased(), key, allowsExit: allowsExit, machines, membership)
+        try guests.validate(name.lowercased(), key, allowsExit: allowsExit, machines, peering)
         guard names.owner(ofName: name) == nil else { throw .taken(name.lowercased()) }
         let entry = GuestEntry.added(name: name.lowercased(), ipv4: address, allowsExit: allowsExit)
         do throws(LedgerWriteError) {

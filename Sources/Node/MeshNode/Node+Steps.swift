@@ -58,7 +58,7 @@ extension Node {
     }
 
     private mutating func drain() {
-        guard context.hasOutputs || membership.known.hasChanges || trust.hasChanges else { return }
+        guard context.hasOutputs || peering.known.hasChanges || trust.hasChanges else { return }
         var stack: [Work] = []
         while true {
             while let output = context.popOutput() { stack.append(.output(output)) }
@@ -67,7 +67,7 @@ extension Node {
                 actions.append(action)
                 stack.removeLast()
             }
-            while membership.known.hasChanges || trust.hasChanges {
+            while peering.known.hasChanges || trust.hasChanges {
                 for handler in membershipWork().reversed() { stack.append(.handler(handler)) }
             }
             switch stack.popLast() {
@@ -89,7 +89,7 @@ extension Node {
         reachability.beginIdentityCheck(
             identityCheck, configuration, records.ledger, at: context.now.boot)
         if identityCheck.phase == .checking { cluster.beginHold() }
-        cluster.beginLog(configuration, record: restored.founding, &context)
+        cluster.beginLog(configuration, record: restored.bootstrapping, &context)
         cluster.adoptOwner(trust.rules, rereading: [], &context)
         updateClusterSearch()
         access.logPolicy(&context)
@@ -108,7 +108,7 @@ extension Node {
             { $0.records.readEntries(of: bucket, &$0.context) }
         }
         step(reading + [{ $0.publishOwnEntries() }])
-        membership.trustRestoredAddresses(at: context.now.boot)
+        peering.trustRestoredAddresses(at: context.now.boot)
     }
 
     private mutating func publishOwnEntries() {
@@ -121,36 +121,36 @@ extension Node {
         records.restoreHostnameClaim(at: context.now.wall)
         records.restoreAddressRange(mesh)
         records.chooseAddress(isNew: trust.firstContacts.isNodeNew, mesh, &context)
-        records.facts.isVoterCandidate = cluster.founding.isEligible
+        records.facts.isVoterCandidate = cluster.bootstrapping.isEligible
         records.declareEphemeral(settings.isEphemeral, &context)
         reconcile(.ownFacts)
         publishTokenEvidence()
         context.act(.addressesChanged(ipv4: ipv4, ipv6: ipv6))
         if configuration.certificate.roles.contains(.voter) {
-            cluster.stepFounding(.voterSeen(id), &context)
+            cluster.stepBootstrap(.voterSeen(id), &context)
         }
         saveFirstContacts()
     }
 
     /// All timer handlers. Each checks its own deadline.
     static let timers: [Handler] = [
-        { $0.membership.runTunnelTimers(&$0.context) },
-        { $0.membership.pollTraffic(&$0.context) },
+        { $0.peering.runTunnelTimers(&$0.context) },
+        { $0.peering.pollTraffic(&$0.context) },
         { $0.reachability.checkPathTimers(&$0.context) },
         { $0.reachability.runLocalDiscoveryTimers(&$0.context) },
         { $0.reachability.runPortMappingTimers(&$0.context) },
         { $0.reachability.runDHTTimers(&$0.context) },
         { $0.trust.runTimers(&$0.context) },
         { $0.records.runLedgerTimers(&$0.context) },
-        { $0.membership.runLivenessTimers(&$0.context) },
-        { $0.cluster.runFoundingTimers(&$0.context) },
+        { $0.peering.runLivenessTimers(&$0.context) },
+        { $0.cluster.runBootstrapTimers(&$0.context) },
         { $0.cluster.runLeaseTimers(&$0.context) },
         { $0.cluster.runDatastoreTimers(&$0.context) },
         { $0.runRollCall() },
         { $0.runMaintenanceTimers() },
-        { $0.membership.runPathMTUTimers(&$0.context) },
-        { $0.membership.runSegmentationTimers(&$0.context) },
-        { $0.membership.pings.expire(at: $0.context.now.boot) },
+        { $0.peering.runPathMTUTimers(&$0.context) },
+        { $0.peering.runSegmentationTimers(&$0.context) },
+        { $0.peering.pings.expire(at: $0.context.now.boot) },
         { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
         { $0.runGuestTimer() },
@@ -178,10 +178,10 @@ extension Node {
         stale.invalidateDue(records.zoneContent, forgetting, services, context)
         if context.isDue(clusterSearch.deadline) { stale.insert(.clusterSearch) }
         if context.isDue(records.claimReview.deadline) { reviewClaims() }
-        guard membership.beginSearch(at: context.now.boot) else { return }
+        guard peering.beginSearch(at: context.now.boot) else { return }
         reviewClaims()
         endPastVisits()
-        membership.savePeerCache(&context)
+        peering.savePeerCache(&context)
         records.endAddressProbation(mesh, &context)
         if records.address.isSettled { trust.firstContacts.completeProbation() }
         saveFirstContacts()

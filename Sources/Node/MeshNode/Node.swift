@@ -29,7 +29,7 @@ package struct Node {
     package var trust: Trust
     var access: Access
     var reachability: Reachability
-    var membership: Members
+    var peering: Peering
     package var records: Records
     package var cluster: Cluster
     var routes: Routes
@@ -67,7 +67,7 @@ package struct Node {
         reachability = Reachability(
             configuration, restored: restored, rules: trust.rules, at: now.boot, random: &random)
         context = StepContext(now: now, random: random)
-        membership = Members(configuration, restored: restored, at: now.boot)
+        peering = Peering(configuration, restored: restored, at: now.boot)
         records = Records(configuration, restored: restored, rules: trust.rules, at: now.boot)
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         clusterSearch = ClusterSearch(token: configuration.token, at: now.boot)
@@ -78,7 +78,7 @@ package struct Node {
         overhead = OverheadMeter(at: now.boot)
         derivedAt = DerivedState.allCases.map { _ in now }
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
-        membership.neighborhood.election = cluster.election(as: configuration.certificate)
+        peering.neighborhood.election = cluster.election(as: configuration.certificate)
         perform(at: now, into: &actions) { $0.start(restored) }
     }
 
@@ -105,7 +105,7 @@ package struct Node {
         let timers = if case .timeout = input { Node.timers } else { [Handler]() }
         perform(at: now, into: &actions, then: timers) { $0.handle(input) }
         if identityCheck.isDue(
-            reachability.paths, isConnected: !membership.connected.isEmpty, at: now.boot)
+            reachability.paths, isConnected: !peering.connected.isEmpty, at: now.boot)
         {
             perform(at: now, into: &actions) { $0.advanceIdentityCheck() }
         }
@@ -127,14 +127,14 @@ package struct Node {
             records.setLocalAddresses(reachability.announcedAddresses, &context)
             reachability.localEndpointsChanged(records.localEndpoints, &context)
         case .leasesReloaded(let saved):
-            membership.dropWaitingFrames()
+            peering.dropWaitingFrames()
             cluster.reloadLeases(saved, configuration, &context)
         case .datastoreRunnable(let isRunnable):
-            cluster.stepFounding(.runnable(isRunnable), &context)
+            cluster.stepBootstrap(.runnable(isRunnable), &context)
         case .relayLimitReached: noteRelayDrops()
         case .adminLogSaved: trust.isLogSaved = true
         case .defaultRouteChanged:
-            membership.defaultRouteChanged()
+            peering.defaultRouteChanged()
             reachability.defaultRouteChanged(&context)
         case .settings(let requested):
             changeSettings(to: requested)
@@ -154,29 +154,29 @@ package struct Node {
         case .controlFrame(let payload, let key, _) where restricted.tunnels[key] != nil:
             receiveRestricted(payload, from: key)
         case .controlFrame(let payload, let key, let path):
-            membership.receive(payload, from: key, on: path, &context)
+            peering.receive(payload, from: key, on: path, &context)
         case .sessionWanted(let key):
-            membership.requestSession(withKey: key, &context)
-            if guests.tunnels[key] != nil { membership.connectGuest(key, &context) }
+            peering.requestSession(withKey: key, &context)
+            if guests.tunnels[key] != nil { peering.connectGuest(key, &context) }
         case .sessionConfirmed(let index):
-            membership.sessionConfirmed(index, &context)
+            peering.sessionConfirmed(index, &context)
         case .endpointMoved(let key, let address):
-            membership.tunnelPacketReceived(key, from: address, &context)
+            peering.tunnelPacketReceived(key, from: address, &context)
             guestMoved(key, to: address)
         case .bulkSent(let key):
-            membership.bulkSent(to: key, &context)
+            peering.bulkSent(to: key, &context)
         case .packetSampled(let key, let ports):
             guard !ports.contains(where: cluster.kind.listens(onTCP:)) else { return }
-            membership.applicationPacketSent(to: key, at: context.now.boot)
+            peering.applicationPacketSent(to: key, at: context.now.boot)
         case .denied(let denial):
             guard access.recordDenial(denial, at: context.now.boot) else { return }
             context.log(.notice, "the access policy denied \(accessRoster.describe(denial))")
         case .command(.ping(let id, let member)):
-            membership.ping(member, id: id, &context)
+            peering.ping(member, id: id, &context)
         case .command(.leave):
-            guard !membership.isLeaving else { return }
+            guard !peering.isLeaving else { return }
             reachability.stopPortMappingAndDHT(&context)
-            membership.announceDeparture(&context)
+            peering.announceDeparture(&context)
             reachability.stopLocalDiscovery(&context)
             saveFirstContacts(isForced: true)
         case .outsideNetworks(let networks):
@@ -196,7 +196,7 @@ package struct Node {
             cluster.stepCoordinator(.report(report), &context)
             if report == .dataSetAside {
                 records.resetClaimPriority(mesh, &context)
-                cluster.stepFounding(.datastoreFenced, &context)
+                cluster.stepBootstrap(.datastoreFenced, &context)
             }
         case .timeout:
             break
@@ -214,7 +214,7 @@ package struct Node {
         records.setHostname(new.hostname, &context)
         reachability.advertise(new, &context)
         reachability.setLocalDiscovery(
-            isEnabled: new.usesLocalDiscovery && !membership.isLeaving, &context)
+            isEnabled: new.usesLocalDiscovery && !peering.isLeaving, &context)
         runRouteTimer()
         runExitTimer()
     }
@@ -236,7 +236,7 @@ package struct Node {
         return earlier(
             earlier(
                 earlier(reachability.deadline, identityCheck.deadline(reachability.paths)),
-                earlier(membership.deadline, earlier(restricted.deadline, forgetting.deadline))),
+                earlier(peering.deadline, earlier(restricted.deadline, forgetting.deadline))),
             earlier(
                 earlier(
                     earlier(trust.deadline, records.deadline),

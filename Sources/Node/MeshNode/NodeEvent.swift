@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Kademlia
 import Ledger
 import Membership
@@ -35,7 +35,7 @@ enum NodeEvent: Sendable {
     case rendezvousFound([RendezvousRecord])
     case pathTimersDue
 
-    // To `Members`
+    // To `Peering`
 
     /// A result of the path finder that concerns another component.
     case path(PathAction)
@@ -65,9 +65,9 @@ enum NodeEvent: Sendable {
     /// Publish a value in the ledger's `cluster` bucket.
     case clusterFact(key: String, value: [UInt8])
     /// The owner chose a cluster or appointed a machine, so entries that were rejected may count now.
-    case foundingChosen
+    case bootstrapChosen
     case voterRoleGained
     /// The datastore that this machine bootstrapped is healthy.
-    case datastoreFounded(caHash: Bytes32, GenesisFacts)
+    case datastoreFounded(caHash: Bytes32, BootstrapFacts)
     case datastoreFailed(String)
 }

@@ -1,5 +1,5 @@
 import AccessPolicy
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import DNS
 import MeshBase
@@ -186,7 +186,7 @@ package struct SavedLeases: Sendable {
 /// State that a node persists across restarts.
 package enum DurableRecord: Sendable {
     /// The whole bootstrap record; replaces the previous one.
-    case founding([UInt8])
+    case bootstrapping([UInt8])
     /// The whole lease record; replaces the previous one.
     case leases([UInt8])
     /// The whole chain of lease voter changes.

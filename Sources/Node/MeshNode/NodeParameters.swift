@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import Membership
 import MeshBase
@@ -141,7 +141,7 @@ package struct NodeParameters: Sendable {
     /// all are applied. A crash in between is attributed to those entries.
     package var onApplyEntry: (@Sendable (Bytes32?) -> Void)?
     /// Whether to write the bootstrap log.
-    package var keepsFoundingLog = false
+    package var keepsBootstrapLog = false
 
     /// Creates a configuration with the DHT and port mapping turned off.
     package init(
@@ -210,7 +210,7 @@ package struct PacketSuites: OptionSet, Hashable, Sendable {
 
 /// The state that a previous run persisted.
 package struct RestoredState: Sendable {
-    package var founding: [UInt8]?
+    package var bootstrapping: [UInt8]?
     package var leases: [UInt8]?
     package var leaseVoters: [UInt8]?
     package var ledgerEntries: [[UInt8]]
@@ -222,10 +222,10 @@ package struct RestoredState: Sendable {
     package var firstContacts: [UInt8]?
 
     package init(
-        founding: [UInt8]? = nil, ledgerEntries: [[UInt8]] = [], timestamp: TAI64N? = nil,
+        bootstrapping: [UInt8]? = nil, ledgerEntries: [[UInt8]] = [], timestamp: TAI64N? = nil,
         peerCache: [UInt8]? = nil, dhtContacts: [UInt8]? = nil
     ) {
-        self.founding = founding
+        self.bootstrapping = bootstrapping
         self.ledgerEntries = ledgerEntries
         self.timestamp = timestamp
         self.peerCache = peerCache

@@ -35,6 +35,24 @@ package struct StepContext: Sendable {
         sentBytes[name, default: 0] += UInt64(bytes)
     }
 
+    /// Passes an input to a protocol core, which appends its actions to `actions`.
+    @discardableResult
+    mutating func run<Time: CoreTime, Action, Output, Failure>(
+        into actions: inout [Action],
+        _ body: (inout CoreContext<Time, Action>) throws(Failure) -> Output
+    ) throws(Failure) -> Output {
+        try withCoreContext(at: Time.of(now), random: &random, into: &actions, body)
+    }
+
+    /// Passes an input to a protocol core, and returns the core's actions.
+    mutating func run<Time: CoreTime, Action>(
+        _ body: (inout CoreContext<Time, Action>) -> Void
+    ) -> [Action] {
+        var actions: [Action] = []
+        run(into: &actions, body)
+        return actions
+    }
+
     func isDue(_ deadline: BootInstant?) -> Bool { deadline ?? .distantFuture <= now.boot }
 
     var hasOutputs: Bool { !outputs.isEmpty }
@@ -45,4 +63,17 @@ package struct StepContext: Sendable {
 enum StepOutput: Sendable {
     case action(NodeAction)
     case event(NodeEvent)
+}
+
+/// The part of `Now` that a protocol core reads.
+protocol CoreTime {
+    static func of(_ now: Now) -> Self
+}
+
+extension Now: CoreTime {
+    static func of(_ now: Now) -> Now { now }
+}
+
+extension BootInstant: CoreTime {
+    static func of(_ now: Now) -> BootInstant { now.boot }
 }

@@ -1,8 +1,8 @@
-import MeshNode
 import AccessPolicy
 import Configuration
 import Cryptography
 import MeshBase
+import MeshNode
 import NetAddress
 import YAML
 

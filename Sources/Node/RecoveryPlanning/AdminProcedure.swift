@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import MeshBase
 

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import MeshNode
 
@@ -177,7 +177,8 @@ extension RecoveryPlan {
     }
 
     /// Rejects a reset that would discard the cluster and leave no machine that can bootstrap one.
-    package static func requirePossibleFounder(_ duties: DutyReport) throws(RecoveryRefusal) {
+    package static func requirePossibleFounder(_ duties: AppointmentReport) throws(RecoveryRefusal)
+    {
         guard duties.cluster.caHash != nil, !duties.hasPossibleFounder else { return }
         throw RecoveryRefusal(
             "after a reset, the machines that are online could not elect a founder",
@@ -192,7 +193,7 @@ extension RecoveryPlan {
     ///   - known: a generation that the node may not know of.
     ///   - log: the admin log at the time of the order, if it differs from the node's.
     private mutating func appointThisMachine(
-        _ duty: Appointment.Duty, after known: UInt32 = 0, facts: GenesisFacts,
+        _ duty: Appointment.Duty, after known: UInt32 = 0, facts: BootstrapFacts,
         log: AdminState? = nil, revoked: Set<NodeID> = [], _ state: RecoveryState
     ) throws(RecoveryRefusal) {
         guard !revoked.contains(state.node), !state.revoked.contains(state.node) else {
@@ -220,7 +221,7 @@ extension RecoveryPlan {
     }
 
     private mutating func appoint(
-        _ founder: NodeID, _ duty: Appointment.Duty, generation: UInt32, facts: GenesisFacts,
+        _ founder: NodeID, _ duty: Appointment.Duty, generation: UInt32, facts: BootstrapFacts,
         _ state: RecoveryState
     ) {
         // A reset has its own flag for a cluster that is ready.

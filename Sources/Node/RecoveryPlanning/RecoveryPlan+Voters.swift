@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 
@@ -42,7 +42,7 @@ extension RecoveryPlan {
 
     /// The plan that keeps the cluster open to new machines before `nodes` lose their membership;
     /// `nil` if a voter of its bootstrap remains.
-    package init?(endorsingWithout nodes: Set<NodeID>, _ duties: DutyReport, owner: NodeID) {
+    package init?(endorsingWithout nodes: Set<NodeID>, _ duties: AppointmentReport, owner: NodeID) {
         guard !nodes.isEmpty, nodes.isSuperset(of: duties.voters),
             let endorsement = Self.endorsement(duties)
         else { return nil }
@@ -50,7 +50,7 @@ extension RecoveryPlan {
         orders = [endorsement]
     }
 
-    private static func endorsement(_ duties: DutyReport) -> Order? {
+    private static func endorsement(_ duties: AppointmentReport) -> Order? {
         duties.unendorsedHash.map {
             .appointment(.endorsement, subject: $0, generation: duties.cluster.id.generation)
         }

@@ -1,6 +1,5 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
 import Cryptography
 import MeshBase
 import MeshNode
@@ -69,13 +68,13 @@ package struct RecoveryPlan: Sendable {
         return state.duties.supersession == supersession && histories.isSubset(of: known)
     }
 
-    package func orders(signedWith key: SigningKey, meshID: [UInt8]) -> [FoundingOrder] {
+    package func orders(signedWith key: SigningKey, meshID: [UInt8]) -> [BootstrapOrder] {
         func sign(_ bytes: [UInt8]) -> [UInt8] { key.sign(bytes).bytes }
         return orders.map { order in
             switch order {
             case .reset(let generation, let policyHash):
                 .reset(
-                    FoundingReset(
+                    BootstrapReset(
                         generation: generation, meshID: meshID, policyHash: policyHash, sign: sign))
             case .choice(let generation, let founder, let policyHash):
                 .choice(
@@ -119,7 +118,7 @@ package struct RecoveryPlan: Sendable {
     }
 }
 
-extension DutyReport {
+extension AppointmentReport {
     /// The generation after all that this node knows of, and `skipped` more.
     func nextGeneration(after other: UInt32 = 0, skipping skipped: UInt32 = 0)
         throws(RecoveryRefusal)

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import MeshNode
 
@@ -23,7 +23,7 @@ package struct RecoveryState: Sendable {
     }
 
     package let node: NodeID
-    package let duties: DutyReport
+    package let duties: AppointmentReport
     /// This node and every other member.
     package let members: [Member]
     package let log: AdminLogInstance
@@ -31,7 +31,7 @@ package struct RecoveryState: Sendable {
     package let revoked: Set<NodeID>
 
     package init(
-        node: NodeID, duties: DutyReport, members: [Member], log: AdminLogInstance,
+        node: NodeID, duties: AppointmentReport, members: [Member], log: AdminLogInstance,
         revoked: Set<NodeID>
     ) {
         self.node = node
@@ -56,7 +56,7 @@ package struct RecoveryState: Sendable {
             return member
         }
         self.init(
-            node: node.configuration.identity.node, duties: node.dutyReport(at: now),
+            node: node.configuration.identity.node, duties: node.appointmentReport(at: now),
             members: members, log: node.adminLog, revoked: Set(report.revoked.map(\.id)))
     }
 

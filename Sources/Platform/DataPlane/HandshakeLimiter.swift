@@ -31,7 +31,7 @@ package struct HandshakeLimiter: ~Copyable {
             perNetwork: Rate(perSecond: 2000, burst: 512),
             total: Rate(perSecond: 5000, burst: 2048))
         /// For unknown sources during a flood. Costs 1% of a core.
-        package static let strangers = Limits(
+        package static let nonMembers = Limits(
             perNetwork: Rate(perSecond: 100, burst: 32), total: Rate(perSecond: 500, burst: 64))
         /// For known peer endpoints during a flood. Limited too, because sources can be spoofed.
         package static let peers = Limits(

@@ -31,7 +31,7 @@ extension PacketWorker {
         let isAdmitted: Bool
         if gate.shift > 0 {
             if sources.contains(source) { return fromPeers.admits(source, at: now) }
-            isAdmitted = strangers.admits(source, at: now)
+            isAdmitted = nonMembers.admits(source, at: now)
         } else if isHandshake {
             isAdmitted = handshakes.admits(source, at: now)
         } else {

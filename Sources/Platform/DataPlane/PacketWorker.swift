@@ -60,7 +60,7 @@ package struct PacketWorker: ~Copyable {
     var pieces: ReassemblyTable
     let handshakes = HandshakeLimiter(.handshakes, seed: .random(in: 0...UInt64.max))
     let envelopes = HandshakeLimiter(.envelopes, seed: .random(in: 0...UInt64.max))
-    let strangers = HandshakeLimiter(.strangers, seed: .random(in: 0...UInt64.max))
+    let nonMembers = HandshakeLimiter(.nonMembers, seed: .random(in: 0...UInt64.max))
     let fromPeers = HandshakeLimiter(.peers, seed: .random(in: 0...UInt64.max))
     package internal(set) var gate = FloodDetector()
     var sources = KnownSources(seed: .random(in: 0...UInt64.max))

@@ -1,14 +1,14 @@
 /// The files that a node keeps in its state directory, and how each survives damage.
 package enum StateFile: String, CaseIterable, Sendable {
     case identity, membership, defaults, options, exposed, servers
-    case founding, leases, voters, ledger, revocations
+    case bootstrapping = "founding", leases, voters, ledger, revocations
     case peers, dht, contacts, port, timestamp, hardware, quarantine, trap, lock
     case protection
     case adminLog = "admin-log"
     case discoverySecret = "discovery-secret"
     case optionHistory = "option-history"
     case takenHostnames = "taken-hostnames"
-    case foundingAmnesiac = "founding.amnesiac"
+    case bootstrapAmnesiac = "founding.amnesiac"
     case leasesAmnesiac = "leases.amnesiac"
 
     package enum Recovery: Sendable {
@@ -29,7 +29,7 @@ package enum StateFile: String, CaseIterable, Sendable {
         case .identity, .membership, .defaults, .options, .optionHistory, .exposed, .servers,
             .adminLog:
             .copied
-        case .founding, .foundingAmnesiac, .leases, .leasesAmnesiac: .twoSlots
+        case .bootstrapping, .bootstrapAmnesiac, .leases, .leasesAmnesiac: .twoSlots
         case .voters, .ledger, .discoverySecret: .fetched
         case .peers, .dht, .contacts, .port, .timestamp, .hardware, .quarantine, .trap, .lock,
             .takenHostnames, .protection, .revocations:

@@ -1,5 +1,5 @@
-import Glibc
 import COpenSSL
+import Glibc
 
 /// The configuration that TLS clients share: the trusted CAs, and TLS 1.2 or later (RFC 8310
 /// section 9, RFC 9325 section 3.1.1).

@@ -33,8 +33,7 @@ package struct LocalDiscovery {
 
     /// Sets or updates the interfaces to run on. The first query is sent immediately.
     package mutating func setInterfaces(
-        _ list: [DiscoveryInterface], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LocalDiscoveryAction]
+        _ list: [DiscoveryInterface], _ context: inout LocalDiscoveryContext
     ) {
         let bounded = list.sorted { $0.index < $1.index }.prefix(LocalDiscovery.maximumInterfaces)
         let usable = bounded.filter { !$0.addresses.isEmpty }
@@ -48,9 +47,10 @@ package struct LocalDiscovery {
         }
         interfaces = news
         let ordered = news.values.sorted { $0.index < $1.index }
-        responder.setInterfaces(ordered, hasNewAddresses: hasNewAddresses, at: now, random: &random)
-        browser.setInterfaces(ordered, hasNewAddresses: hasNewAddresses, at: now, into: &actions)
-        timeout(at: now, random: &random, into: &actions)
+        responder.setInterfaces(
+            ordered, hasNewAddresses: hasNewAddresses, at: context.now, random: &context.random)
+        browser.setInterfaces(ordered, hasNewAddresses: hasNewAddresses, &context)
+        timeout(&context)
     }
 
     /// Handles a datagram received on port 5353.
@@ -60,40 +60,32 @@ package struct LocalDiscovery {
     ///   - toGroup: Whether it was sent to the multicast group rather than by unicast.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, interface: UInt32, toGroup: Bool,
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LocalDiscoveryAction]
+        _ context: inout LocalDiscoveryContext
     ) {
         guard let link = interfaces[interface] else {
-            return actions.append(.dropped(.unknownInterface))
+            return context.act(.dropped(.unknownInterface))
         }
-        guard toGroup || link.isOnLink(source.ip) else { return actions.append(.dropped(.offLink)) }
+        guard toGroup || link.isOnLink(source.ip) else { return context.act(.dropped(.offLink)) }
         guard datagram.count <= MulticastDNS.receiveLimit,
             let message = try? DNSMessage(decoding: datagram), message.flags.opcode == 0,
             message.flags.code == .noError
-        else { return actions.append(.dropped(.malformed)) }
+        else { return context.act(.dropped(.malformed)) }
         responder.setMemberCount(memberCount)
         if message.isResponse {
             // Responses from any other source port must be ignored (RFC 6762 section 6).
             guard source.port == MulticastDNS.port else {
-                return actions.append(.dropped(.wrongSource))
+                return context.act(.dropped(.wrongSource))
             }
-            responder.receive(response: message, at: now, random: &random)
+            responder.receive(response: message, at: context.now, random: &context.random)
         } else {
-            responder.receive(
-                query: message, from: source, interface: link, at: now, random: &random,
-                into: &actions)
+            responder.receive(query: message, from: source, interface: link, &context)
         }
-        browser.receive(
-            message, interface: interface, own: responder.instance, at: now, random: &random,
-            into: &actions)
+        browser.receive(message, interface: interface, own: responder.instance, &context)
     }
 
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LocalDiscoveryAction]
-    ) {
-        responder.timeout(at: now, into: &actions)
-        browser.timeout(at: now, random: &random, into: &actions)
+    package mutating func timeout(_ context: inout LocalDiscoveryContext) {
+        responder.timeout(&context)
+        browser.timeout(&context)
     }
 
     /// Sends one unscheduled query on all links (RFC 6762 section 5.1). Use sparingly.
@@ -112,7 +104,7 @@ package struct LocalDiscovery {
     }
 
     /// Sends goodbye packets on all links.
-    package mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
-        responder.shutDown(into: &actions)
+    package mutating func shutDown(_ context: inout LocalDiscoveryContext) {
+        responder.shutDown(&context)
     }
 }

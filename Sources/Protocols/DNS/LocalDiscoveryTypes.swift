@@ -51,6 +51,8 @@ package enum LocalDiscoveryAction: Hashable, Sendable {
     case dropped(DNSDropReason)
 }
 
+package typealias LocalDiscoveryContext = CoreContext<BootInstant, LocalDiscoveryAction>
+
 /// A service of another node on the link.
 package struct LocalService: Hashable, Sendable {
     package var instance: DNSName

@@ -53,20 +53,20 @@ package struct MulticastBrowser {
 
     /// Updates the interfaces, and restarts querying if any has a new address.
     mutating func setInterfaces(
-        _ interfaces: [DiscoveryInterface], hasNewAddresses: Bool, at now: BootInstant,
-        into actions: inout [LocalDiscoveryAction]
+        _ interfaces: [DiscoveryInterface], hasNewAddresses: Bool,
+        _ context: inout LocalDiscoveryContext
     ) {
         self.interfaces = interfaces.sorted { $0.index < $1.index }
         if hasNewAddresses {
             queriesSent = 0
-            nextQuery = now
+            nextQuery = context.now
         }
         if interfaces.isEmpty { nextQuery = nil }
         for instance in services.keys.sorted() {
             services[instance]?.addresses.removeAll { address in
                 !interfaces.contains { $0.index == address.interface }
             }
-            report(instance, into: &actions)
+            report(instance, &context)
         }
     }
 
@@ -88,8 +88,8 @@ package struct MulticastBrowser {
 
     /// Handles a response, or a probe with its proposed records in the authority section.
     mutating func receive(
-        _ message: DNSMessage, interface: UInt32, own: DNSName, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LocalDiscoveryAction]
+        _ message: DNSMessage, interface: UInt32, own: DNSName,
+        _ context: inout LocalDiscoveryContext
     ) {
         let isProbe = !message.isResponse
         // Duplicate question suppression (RFC 6762 section 7.3): postpone this node's query.
@@ -97,29 +97,31 @@ package struct MulticastBrowser {
             message.questions.contains(where: { $0.name == serviceType && !$0.recordClass.isMarked }
             )
         {
-            scheduleQuery(at: now, random: &random)
+            scheduleQuery(at: context.now, random: &context.random)
         }
         let records = isProbe ? message.authorities : message.answers + message.additionals
         var touched: Set<DNSName> = []
         for record in records where record.recordClass.unmarked == .internet {
-            if let instance = learn(record, isProbe: isProbe, own: own, at: now, into: &actions) {
+            if let instance = learn(record, isProbe: isProbe, own: own, &context) {
                 touched.insert(instance)
             }
         }
         touched.formUnion(
-            learnAddresses(records, of: touched, interface: interface, isProbe: isProbe, at: now))
+            learnAddresses(
+                records, of: touched, interface: interface, isProbe: isProbe, at: context.now))
         for instance in touched.sorted() {
-            report(instance, into: &actions)
-            scheduleResolve(instance, at: now, random: &random)
+            report(instance, &context)
+            scheduleResolve(instance, at: context.now, random: &context.random)
             nextServiceCheck = earlier(nextServiceCheck, services[instance]?.deadline)
         }
     }
 
     /// Stores a PTR, SRV or TXT record and returns the instance that it describes.
     private mutating func learn(
-        _ record: ResourceRecord, isProbe: Bool, own: DNSName, at now: BootInstant,
-        into actions: inout [LocalDiscoveryAction]
+        _ record: ResourceRecord, isProbe: Bool, own: DNSName,
+        _ context: inout LocalDiscoveryContext
     ) -> DNSName? {
+        let now = context.now
         let ttl = isProbe ? min(record.ttl, MulticastBrowser.probeLifetime) : record.ttl
         let expiry = now + (ttl == 0 ? MulticastDNS.goodbyeDelay : .seconds(Int64(ttl)))
         if case .ptr(let instance) = record.data {
@@ -128,7 +130,7 @@ package struct MulticastBrowser {
             }
             if services[instance] == nil {
                 guard ttl > 0 else { return nil }
-                evictIfFull(into: &actions)
+                evictIfFull(&context)
             }
             services[instance, default: BrowsedService(expiry: expiry, at: now)].expiry = expiry
             services[instance]?.pointerTTL = ttl
@@ -140,7 +142,7 @@ package struct MulticastBrowser {
             guard !isProbe || !known.isAnnounced else { return nil }
         } else {
             guard isProbe, ttl > 0 else { return nil }
-            evictIfFull(into: &actions)
+            evictIfFull(&context)
             services[instance] = BrowsedService(expiry: expiry, at: now)
         }
         switch record.data {
@@ -174,7 +176,7 @@ package struct MulticastBrowser {
     /// Rejected services go first. Next is the one that has been unresolved the longest, because a
     /// bare name is cheap to send and a member sends all its records in one message. Otherwise the
     /// oldest goes, because any host on the link can replay a member's records.
-    private mutating func evictIfFull(into actions: inout [LocalDiscoveryAction]) {
+    private mutating func evictIfFull(_ context: inout LocalDiscoveryContext) {
         guard services.count >= MulticastBrowser.maximumServices else { return }
         func rank(_ entry: BrowsedService) -> Int {
             entry.isRejected ? 0 : entry.reported == nil ? 1 : 2
@@ -187,7 +189,7 @@ package struct MulticastBrowser {
         guard let (instance, entry) = first else { return }
         services[instance] = nil
         members[instance] = nil
-        if entry.reported != nil, !entry.isRejected { actions.append(.lost(instance: instance)) }
+        if entry.reported != nil, !entry.isRejected { context.act(.lost(instance: instance)) }
     }
 
     /// Stores the address records for the SRV targets of known services.
@@ -220,15 +222,13 @@ package struct MulticastBrowser {
     }
 
     /// Reports a service that was resolved, has changed or is no longer resolved.
-    private mutating func report(
-        _ instance: DNSName, into actions: inout [LocalDiscoveryAction]
-    ) {
+    private mutating func report(_ instance: DNSName, _ context: inout LocalDiscoveryContext) {
         guard var entry = services[instance], !entry.isRejected else { return }
         guard let service = entry.complete(instance: instance) else {
             guard entry.reported != nil else { return }
             entry.reported = nil
             services[instance] = entry
-            actions.append(.lost(instance: instance))
+            context.act(.lost(instance: instance))
             return
         }
         guard entry.reported != service else { return }
@@ -238,7 +238,7 @@ package struct MulticastBrowser {
         let address = service.addresses.first?.ip
         if let former = members.first(where: { $0.value == address }) { members[former.key] = nil }
         members[instance] = address
-        actions.append(.found(service))
+        context.act(.found(service))
     }
 
     /// Schedules the next query for missing or expiring records.
@@ -263,21 +263,19 @@ package struct MulticastBrowser {
 
     // MARK: Time
 
-    mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LocalDiscoveryAction]
-    ) {
+    mutating func timeout(_ context: inout LocalDiscoveryContext) {
+        let now = context.now
         if let check = nextServiceCheck, check <= now {
             let due = services.filter { $0.value.deadline <= now }.keys.sorted()
-            for instance in due { expire(instance, at: now, into: &actions) }
-            for instance in due { sendResolveQuery(instance, at: now, into: &actions) }
+            for instance in due { expire(instance, &context) }
+            for instance in due { sendResolveQuery(instance, &context) }
             nextServiceCheck = services.values.map(\.deadline).min()
             // Nothing on a crowded link is refreshed, so expiry can wait for a batch.
             if isCrowded { nextServiceCheck = nextServiceCheck?.nextMultiple(of: .seconds(10)) }
         }
         if let due = nextQuery, due <= now {
-            send(browseQuery(at: now), into: &actions)
-            scheduleQuery(at: now, random: &random)
+            send(browseQuery(at: now), &context)
+            scheduleQuery(at: now, random: &context.random)
         }
     }
 
@@ -291,27 +289,27 @@ package struct MulticastBrowser {
         queriesSent += 1
     }
 
-    private mutating func expire(
-        _ instance: DNSName, at now: BootInstant, into actions: inout [LocalDiscoveryAction]
-    ) {
+    private mutating func expire(_ instance: DNSName, _ context: inout LocalDiscoveryContext) {
+        let now = context.now
         guard var entry = services[instance], entry.nextExpiry <= now else { return }
         if entry.expiry <= now {
             services[instance] = nil
             members[instance] = nil
-            if entry.reported != nil { actions.append(.lost(instance: instance)) }
+            if entry.reported != nil { context.act(.lost(instance: instance)) }
             return
         }
         if let location = entry.location, location.expiry <= now { entry.location = nil }
         if let texts = entry.texts, texts.expiry <= now { entry.texts = nil }
         entry.addresses.removeAll { $0.expiry <= now }
         services[instance] = entry
-        report(instance, into: &actions)
+        report(instance, &context)
     }
 
     private mutating func sendResolveQuery(
-        _ instance: DNSName, at now: BootInstant, into actions: inout [LocalDiscoveryAction]
+        _ instance: DNSName, _ context: inout LocalDiscoveryContext
     ) {
-        guard var entry = services[instance], let due = entry.nextResolveAt, due <= now else {
+        guard var entry = services[instance], let due = entry.nextResolveAt, due <= context.now
+        else {
             return
         }
         guard !isCrowded || members[instance] == nil else {
@@ -323,11 +321,12 @@ package struct MulticastBrowser {
         if let target = entry.location?.value.target {
             message.questions += [DNSQuestion(target, .a), DNSQuestion(target, .aaaa)]
         }
-        send(message, into: &actions)
+        send(message, &context)
         entry.attempts += 1
         let pause: Duration = entry.reported == nil ? .seconds(1) : .seconds(10)
         entry.nextResolveAt =
-            entry.attempts < MulticastBrowser.resolveAttempts ? now + pause * entry.attempts : nil
+            entry.attempts < MulticastBrowser.resolveAttempts
+            ? context.now + pause * entry.attempts : nil
         services[instance] = entry
     }
 
@@ -352,11 +351,11 @@ package struct MulticastBrowser {
         return message
     }
 
-    private func send(_ message: DNSMessage, into actions: inout [LocalDiscoveryAction]) {
+    private func send(_ message: DNSMessage, _ context: inout LocalDiscoveryContext) {
         let bytes = message.encoded()
         for interface in interfaces {
             for family in interface.families {
-                actions.append(
+                context.act(
                     .send(bytes, to: .multicast(interface: interface.index, family: family)))
             }
         }

@@ -93,11 +93,11 @@ package struct MulticastResponder {
     /// Handles a query received on `interface`, and sends or schedules the response.
     mutating func receive(
         query message: DNSMessage, from source: SocketAddress, interface: DiscoveryInterface,
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LocalDiscoveryAction]
+        _ context: inout LocalDiscoveryContext
     ) {
+        let now = context.now
         if losesTieBreak(message) {
-            return rename(after: .seconds(1), at: now, random: &random)
+            return rename(after: .seconds(1), at: now, random: &context.random)
         }
         guard ownsNames else { return }
         let link = Link(interface: interface.index, family: IPFamily(source.ip))
@@ -109,11 +109,11 @@ package struct MulticastResponder {
         guard !records.isEmpty else { return }
         if source.port != MulticastDNS.port {
             let response = legacyResponse(to: message, records, on: interface)
-            actions.append(.send(response, to: .unicast(source, interface: interface.index)))
+            context.act(.send(response, to: .unicast(source, interface: interface.index)))
             return
         }
         if isCrowded, records.contains(.pointer),
-            Int.random(in: 0..<memberCount, using: &random) >= MulticastDNS.crowdResponders
+            Int.random(in: 0..<memberCount, using: &context.random) >= MulticastDNS.crowdResponders
         {
             return
         }
@@ -123,14 +123,14 @@ package struct MulticastResponder {
         // multicast whenever the rate limit allows (RFC 6762 sections 5.4 and 15.1).
         if wanted.prefersUnicast, isRecent || isCrowded {
             let bytes = response(with: records, on: interface).encoded()
-            actions.append(.send(bytes, to: .unicast(source, interface: interface.index)))
+            context.act(.send(bytes, to: .unicast(source, interface: interface.index)))
             return
         }
         let hasMore = message.flags.contains(.truncated)
         let delay =
             hasMore
-            ? random.duration(in: MulticastDNS.moreKnownAnswersDelay)
-            : random.duration(in: MulticastDNS.sharedDelay)
+            ? context.random.duration(in: MulticastDNS.moreKnownAnswersDelay)
+            : context.random.duration(in: MulticastDNS.sharedDelay)
         let due = max(now + delay, earliest ?? now)
         schedule(records, on: link, due: due, querier: hasMore ? source : nil)
     }
@@ -265,17 +265,18 @@ package struct MulticastResponder {
 
     // MARK: Time
 
-    mutating func timeout(at now: BootInstant, into actions: inout [LocalDiscoveryAction]) {
+    mutating func timeout(_ context: inout LocalDiscoveryContext) {
+        let now = context.now
         switch phase {
         case .probing(let sent, let next) where next <= now:
             if sent < MulticastDNS.probeCount {
-                multicast(into: &actions) { probe(on: $0) }
+                multicast(&context) { probe(on: $0) }
                 phase = .probing(sent: sent + 1, next: now + MulticastDNS.probeInterval)
             } else {
-                announce(sent: 0, at: now, into: &actions)
+                announce(sent: 0, &context)
             }
         case .announcing(let sent, let next) where next <= now:
-            announce(sent: sent, at: now, into: &actions)
+            announce(sent: sent, &context)
         case .silent, .probing, .announcing, .established: break
         }
         for response in responses where response.due <= now {
@@ -283,7 +284,7 @@ package struct MulticastResponder {
             else { continue }
             let bytes = self.response(with: response.records, on: interface).encoded()
             lastMulticast[response.link] = now
-            actions.append(
+            context.act(
                 .send(
                     bytes,
                     to: .multicast(
@@ -292,13 +293,11 @@ package struct MulticastResponder {
         responses.removeAll { $0.due <= now }
     }
 
-    private mutating func announce(
-        sent: Int, at now: BootInstant, into actions: inout [LocalDiscoveryAction]
-    ) {
-        multicast(into: &actions) { response(with: .everything, on: $0) }
+    private mutating func announce(sent: Int, _ context: inout LocalDiscoveryContext) {
+        multicast(&context) { response(with: .everything, on: $0) }
         for interface in interfaces {
             for family in interface.families {
-                lastMulticast[Link(interface: interface.index, family: family)] = now
+                lastMulticast[Link(interface: interface.index, family: family)] = context.now
             }
         }
         ownsNames = true
@@ -306,13 +305,13 @@ package struct MulticastResponder {
         phase =
             isLast
             ? .established
-            : .announcing(sent: sent + 1, next: now + MulticastDNS.announcementInterval)
+            : .announcing(sent: sent + 1, next: context.now + MulticastDNS.announcementInterval)
     }
 
     /// Sends goodbye packets for the service (RFC 6762 section 10.1).
-    mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
+    mutating func shutDown(_ context: inout LocalDiscoveryContext) {
         if ownsNames {
-            multicast(into: &actions) { interface in
+            multicast(&context) { interface in
                 var goodbye = response(with: .everything, on: interface)
                 for index in goodbye.answers.indices { goodbye.answers[index].ttl = 0 }
                 return goodbye
@@ -324,13 +323,13 @@ package struct MulticastResponder {
     }
 
     private func multicast(
-        into actions: inout [LocalDiscoveryAction], _ build: (DiscoveryInterface) -> DNSMessage
+        _ context: inout LocalDiscoveryContext, _ build: (DiscoveryInterface) -> DNSMessage
     ) {
         for interface in interfaces {
             let bytes = build(interface).encoded()
             // A message has the addresses of both families.
             for family in interface.families.prefix(isCrowded ? 1 : 2) {
-                actions.append(
+                context.act(
                     .send(bytes, to: .multicast(interface: interface.index, family: family)))
             }
         }

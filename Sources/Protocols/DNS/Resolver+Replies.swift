@@ -10,97 +10,90 @@ extension Resolver {
 
     /// Handles a message received on the socket of `exchange`.
     package mutating func receive(
-        reply bytes: [UInt8], exchange: UInt64, from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
+        reply bytes: [UInt8], exchange: UInt64, from source: SocketAddress,
+        _ context: inout ResolverContext
     ) {
         if let probe = probes[exchange] {
-            return receiveProbe(bytes, probe, from: source, at: now, into: &actions)
+            return receiveProbe(bytes, probe, from: source, &context)
         }
         guard let key = exchanges[exchange],
             let attempt = pending[key]?.attempt(exchange)
-        else { return drop(.unknownExchange, into: &actions) }
-        guard isCurrent(attempt, source) else { return drop(.wrongSource, into: &actions) }
+        else { return drop(.unknownExchange, &context) }
+        guard isCurrent(attempt, source) else { return drop(.wrongSource, &context) }
         let filter = forbidden(for: key, from: attempt.upstream)
         let verdict = attempt.classify(bytes, key, isForbidden: filter)
         switch verdict {
         case .drop(let reason):
-            drop(reason, into: &actions)
-            recordSpoofedReply(attempt, key, at: now, random: &random, into: &actions)
+            drop(reason, &context)
+            recordSpoofedReply(attempt, key, &context)
         case .retryOverTCP:
-            resendOverTCP(attempt, key, at: now, random: &random, into: &actions)
+            resendOverTCP(attempt, key, &context)
         case .retryWithoutEDNS:
-            health[attempt.upstream]?.ednsDisabledUntil = now + UpstreamHealth.ednsDisabledPeriod
-            withdraw(attempt, of: key, into: &actions)
-            send(
-                key, to: attempt.upstream, over: attempt.transport, at: now, random: &random,
-                into: &actions)
+            health[attempt.upstream]?.ednsDisabledUntil =
+                context.now + UpstreamHealth.ednsDisabledPeriod
+            withdraw(attempt, of: key, &context)
+            send(key, to: attempt.upstream, over: attempt.transport, &context)
         case .broken:
-            withdraw(attempt, of: key, into: &actions)
-            tryNextIfIdle(key, at: now, random: &random, into: &actions)
+            withdraw(attempt, of: key, &context)
+            tryNextIfIdle(key, &context)
         case .reply(let reply) where key.isForHostServer && reply.refusesRecursion:
-            bypassHostServer(key, at: now, random: &random, into: &actions)
+            bypassHostServer(key, &context)
         case .reply(let reply):
-            health[attempt.upstream]?.noteReply(after: now - attempt.sentAt)
+            health[attempt.upstream]?.noteReply(after: context.now - attempt.sentAt)
             health[attempt.upstream]?.refusals.record(reply.code, for: key.question)
             if reply.wasFiltered { counters.filteredReplies += 1 }
             guard reply.isFailure, hasOtherUpstream(key) else {
-                return finish(key, with: reply, winner: attempt, at: now, into: &actions)
+                return finish(key, with: reply, winner: attempt, &context)
             }
             pending[key]?.failure = reply
-            withdraw(attempt, of: key, into: &actions)
-            tryNextIfIdle(key, at: now, random: &random, into: &actions)
+            withdraw(attempt, of: key, &context)
+            tryNextIfIdle(key, &context)
         }
     }
 
     /// Resolves a query with the upstreams, so that a server for a few zones does not leave the clients
     /// of an exit node without DNS.
-    private mutating func bypassHostServer(
-        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    private mutating func bypassHostServer(_ key: QueryKey, _ context: inout ResolverContext) {
         guard let question = pending.removeValue(forKey: key) else { return }
         for attempt in question.live + question.overdue {
-            withdraw(attempt, of: key, into: &actions)
+            withdraw(attempt, of: key, &context)
         }
         for waiter in question.waiting {
             var query = waiter.query
             query.isForHostServer = false
-            answer(query, client: waiter.client, at: now, random: &random, into: &actions)
+            answer(query, client: waiter.client, &context)
         }
     }
 
     /// The socket of `exchange` failed: refused, unreachable, closed early.
-    package mutating func exchangeFailed(
-        _ exchange: UInt64, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    package mutating func exchangeFailed(_ exchange: UInt64, _ context: inout ResolverContext) {
         if probes.removeValue(forKey: exchange) != nil {
-            return actions.append(.closeExchange(exchange))
+            return context.act(.closeExchange(exchange))
         }
         guard let key = exchanges[exchange],
             let attempt = pending[key]?.attempt(exchange)
         else { return }
-        health[attempt.upstream]?.recordFailure(at: now)
-        withdraw(attempt, of: key, into: &actions)
-        tryNextIfIdle(key, at: now, random: &random, into: &actions)
+        health[attempt.upstream]?.recordFailure(at: context.now)
+        withdraw(attempt, of: key, &context)
+        tryNextIfIdle(key, &context)
     }
 
     private mutating func receiveProbe(
-        _ bytes: [UInt8], _ probe: Attempt, from source: SocketAddress, at now: BootInstant,
-        into actions: inout [ResolverAction]
+        _ bytes: [UInt8], _ probe: Attempt, from source: SocketAddress,
+        _ context: inout ResolverContext
     ) {
-        guard isCurrent(probe, source) else { return drop(.wrongSource, into: &actions) }
+        guard isCurrent(probe, source) else { return drop(.wrongSource, &context) }
         let verdict = probe.classify(bytes, Resolver.probeKey) { _ in false }
-        if case .drop(let reason) = verdict { return drop(reason, into: &actions) }
+        if case .drop(let reason) = verdict { return drop(reason, &context) }
         // Any response shows that the upstream is reachable.
-        health[probe.upstream]?.noteReply(after: now - probe.sentAt)
+        health[probe.upstream]?.noteReply(after: context.now - probe.sentAt)
         probes[probe.exchange] = nil
-        actions.append(.closeExchange(probe.exchange))
+        context.act(.closeExchange(probe.exchange))
     }
 
-    mutating func drop(_ reason: DNSDropReason, into actions: inout [ResolverAction]) {
+    mutating func drop(_ reason: DNSDropReason, _ context: inout ResolverContext) {
         counters.dropped += 1
-        actions.append(.dropped(reason))
+        context.act(.dropped(reason))
     }
 
     /// Returns `false` if the source is wrong or the upstream is no longer configured.
@@ -129,36 +122,31 @@ extension Resolver {
     }
 
     private mutating func recordSpoofedReply(
-        _ attempt: Attempt, _ key: QueryKey, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
+        _ attempt: Attempt, _ key: QueryKey, _ context: inout ResolverContext
     ) {
         guard
             let position = pending[key]?.live.firstIndex(where: { $0.exchange == attempt.exchange })
-        else { return withdraw(attempt, of: key, into: &actions) }
+        else { return withdraw(attempt, of: key, &context) }
         pending[key]?.live[position].spoofedReplies += 1
         guard attempt.spoofedReplies + 1 == Resolver.spoofedReplyLimit else { return }
-        resendOverTCP(attempt, key, at: now, random: &random, into: &actions)
+        resendOverTCP(attempt, key, &context)
     }
 
     /// Retries the query over TCP with the same upstream.
     private mutating func resendOverTCP(
-        _ attempt: Attempt, _ key: QueryKey, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
+        _ attempt: Attempt, _ key: QueryKey, _ context: inout ResolverContext
     ) {
-        withdraw(attempt, of: key, into: &actions)
+        withdraw(attempt, of: key, &context)
         guard attempt.transport == .udp else {
-            return tryNextIfIdle(key, at: now, random: &random, into: &actions)
+            return tryNextIfIdle(key, &context)
         }
-        send(key, to: attempt.upstream, over: .tcp, at: now, random: &random, into: &actions)
+        send(key, to: attempt.upstream, over: .tcp, &context)
     }
 
     /// Tries the next upstream if no attempt is in flight.
-    private mutating func tryNextIfIdle(
-        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    private mutating func tryNextIfIdle(_ key: QueryKey, _ context: inout ResolverContext) {
         guard pending[key]?.live.isEmpty ?? false else { return }
-        tryNext(key, at: now, random: &random, into: &actions)
+        tryNext(key, &context)
     }
 
     // MARK: Completion
@@ -166,8 +154,9 @@ extension Resolver {
     /// Completes the query, falling back to a stale answer on failure (RFC 8767).
     mutating func finish(
         _ key: QueryKey, with reply: UpstreamReply?, winner: Attempt? = nil,
-        at now: BootInstant, into actions: inout [ResolverAction]
+        _ context: inout ResolverContext
     ) {
+        let now = context.now
         guard let question = pending.removeValue(forKey: key) else { return }
         for attempt in question.live {
             // An attempt that lost to a hedged request counts as a timeout.
@@ -176,62 +165,59 @@ extension Resolver {
                 health[attempt.upstream]?.recordFailure(at: now)
             }
             exchanges[attempt.exchange] = nil
-            actions.append(.closeExchange(attempt.exchange))
+            context.act(.closeExchange(attempt.exchange))
         }
-        for attempt in question.overdue { withdraw(attempt, of: key, into: &actions) }
+        for attempt in question.overdue { withdraw(attempt, of: key, &context) }
         if let reply, !reply.isFailure {
             cache.store(reply, for: key, at: now)
-            return respond(question.waiting, reply, age: 0, stale: false, into: &actions)
+            return respond(question.waiting, reply, age: 0, stale: false, &context)
         }
         cache.noteFailure(key, at: now)
         if let hit = cache.find(key, at: now), !hit.reply.isFailure {
             counters.staleAnswers += UInt64(question.waiting.count)
-            return respond(
-                question.waiting, hit.reply, age: hit.age, stale: hit.isStale, into: &actions)
+            return respond(question.waiting, hit.reply, age: hit.age, stale: hit.isStale, &context)
         }
         counters.failures += UInt64(question.waiting.count)
         let failure = reply ?? UpstreamReply(failureFor: key.question)
         cache.store(failure, for: key, at: now)
-        respond(question.waiting, failure, age: 0, stale: false, into: &actions)
+        respond(question.waiting, failure, age: 0, stale: false, &context)
     }
 
     /// Serves the stale answer to the waiting clients. Resolution continues in the background.
-    mutating func serveStale(
-        _ key: QueryKey, at now: BootInstant, _ actions: inout [ResolverAction]
-    ) {
+    mutating func serveStale(_ key: QueryKey, _ context: inout ResolverContext) {
         pending[key]?.staleAt = nil
-        guard let waiting = pending[key]?.waiting, let hit = cache.find(key, at: now),
+        guard let waiting = pending[key]?.waiting, let hit = cache.find(key, at: context.now),
             !hit.reply.isFailure
         else { return }
         pending[key]?.waiting = []
         // Later clients must not wait for the rest of the timeout.
-        cache.noteFailure(key, at: now)
+        cache.noteFailure(key, at: context.now)
         counters.staleAnswers += UInt64(waiting.count)
-        respond(waiting, hit.reply, age: hit.age, stale: true, into: &actions)
+        respond(waiting, hit.reply, age: hit.age, stale: true, &context)
     }
 
     private mutating func respond(
         _ waiting: [PendingUpstreamQuery.Waiter], _ reply: UpstreamReply, age: UInt32, stale: Bool,
-        into actions: inout [ResolverAction]
+        _ context: inout ResolverContext
     ) {
         for waiting in waiting {
             let limit = responseLimit(waiting.query, waiting.client)
             let response = reply.render(for: waiting.query, age: age, stale: stale, limit: limit)
             let origin: AnswerOrigin =
                 stale ? .stale : reply.isFailure ? .failure : .upstream
-            self.reply(response, to: waiting, origin, into: &actions)
+            self.reply(response, to: waiting, origin, &context)
         }
     }
 
     /// Sends a response, and logs the query if logging is enabled.
     func reply(
         _ response: [UInt8], to waiting: PendingUpstreamQuery.Waiter, _ origin: AnswerOrigin,
-        into actions: inout [ResolverAction]
+        _ context: inout ResolverContext
     ) {
-        actions.append(.reply(to: waiting.client, response))
+        context.act(.reply(to: waiting.client, response))
         guard configuration.logsQueries else { return }
         let code = DNSFlags(rawValue: loadUInt16(response, at: 2)).code
-        actions.append(
+        context.act(
             .answered(
                 AnsweredQuery(
                     client: waiting.client, question: waiting.query.question, code: code,

@@ -47,10 +47,7 @@ extension Resolver {
     // MARK: Forwarding
 
     /// Joins an identical pending query, or starts a new one.
-    mutating func ask(
-        _ query: ClientQuery, client: DNSClient, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
-    ) {
+    mutating func ask(_ query: ClientQuery, client: DNSClient, _ context: inout ResolverContext) {
         let key = query.key
         let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
         if let count = pending[key]?.waiting.count {
@@ -61,56 +58,48 @@ extension Resolver {
                 return
             }
         } else if exchanges.count < Resolver.maximumPending {
-            start(key, for: [waiting], at: now, random: &random, into: &actions)
+            start(key, for: [waiting], &context)
             return
         }
         counters.failures += 1
-        reply(query.emptyResponse(.serverFailure), to: waiting, .failure, into: &actions)
+        reply(query.emptyResponse(.serverFailure), to: waiting, .failure, &context)
     }
 
     /// Refreshes the answer for `key` before it expires, so that no client has to wait.
-    mutating func prefetch(
-        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    mutating func prefetch(_ key: QueryKey, _ context: inout ResolverContext) {
         guard pending[key] == nil, exchanges.count < Resolver.maximumPending else { return }
         counters.prefetches += 1
-        start(key, for: [], at: now, random: &random, into: &actions)
+        start(key, for: [], &context)
     }
 
     private mutating func start(
-        _ key: QueryKey, for waiting: [PendingUpstreamQuery.Waiter], at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
+        _ key: QueryKey, for waiting: [PendingUpstreamQuery.Waiter],
+        _ context: inout ResolverContext
     ) {
         var question = PendingUpstreamQuery(
             key: key, serial: nextExchange, waiting: waiting,
-            giveUpAt: now + Resolver.totalTimeout)
-        if let hit = cache.find(key, at: now), hit.isStale, !hit.reply.isFailure {
-            question.staleAt = now + Resolver.staleAnswerDelay
+            giveUpAt: context.now + Resolver.totalTimeout)
+        if let hit = cache.find(key, at: context.now), hit.isStale, !hit.reply.isFailure {
+            question.staleAt = context.now + Resolver.staleAnswerDelay
         }
         pending[key] = question
-        tryNext(key, at: now, random: &random, into: &actions)
-        probe(servers(for: key), at: now, random: &random, into: &actions)
+        tryNext(key, &context)
+        probe(servers(for: key), &context)
     }
 
     /// Queries another upstream, or fails the query if no attempts remain and none is open.
-    mutating func tryNext(
-        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    mutating func tryNext(_ key: QueryKey, _ context: inout ResolverContext) {
         guard let question = pending[key] else { return }
         let servers = servers(for: key)
-        guard question.attempts < Resolver.maximumAttempts, now < question.giveUpAt,
+        guard question.attempts < Resolver.maximumAttempts, context.now < question.giveUpAt,
             !servers.isEmpty
         else {
             pending[key]?.hedgeAt = nil
-            guard question.overdue.isEmpty || question.giveUpAt <= now else { return }
-            return finish(key, with: question.failure, at: now, into: &actions)
+            guard question.overdue.isEmpty || question.giveUpAt <= context.now else { return }
+            return finish(key, with: question.failure, &context)
         }
-        let upstream = choose(from: servers, for: question, at: now)
-        send(
-            key, to: upstream, over: transport(to: upstream), at: now, random: &random,
-            into: &actions)
+        let upstream = choose(from: servers, for: question, at: context.now)
+        send(key, to: upstream, over: transport(to: upstream), &context)
     }
 
     private func transport(to upstream: SocketAddress) -> DNSTransport {
@@ -147,20 +136,20 @@ extension Resolver {
     /// Starts an attempt with a new exchange and query ID.
     mutating func send(
         _ key: QueryKey, to upstream: SocketAddress, over transport: DNSTransport,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [ResolverAction]
+        _ context: inout ResolverContext
     ) {
         guard var question = pending[key] else { return }
         let timeouts = Resolver.attemptTimeouts
         let timeout = timeouts[min(question.attempts, timeouts.count - 1)]
         let attempt = makeAttempt(
-            key, to: upstream, over: transport, until: min(now + timeout, question.giveUpAt),
-            at: now, random: &random, into: &actions)
+            key, to: upstream, over: transport,
+            until: min(context.now + timeout, question.giveUpAt), &context)
         question.live.append(attempt)
         question.asked.insert(upstream)
         question.attempts += 1
         let others = servers(for: key).contains { !question.asked.contains($0) }
         let delay = health[upstream]?.hedgeDelay ?? UpstreamHealth.minimumHedgeDelay
-        question.hedgeAt = others ? now + delay : nil
+        question.hedgeAt = others ? context.now + delay : nil
         pending[key] = question
         exchanges[attempt.exchange] = key
         earliestDeadline = earlier(earliestDeadline, question.nextEvent)
@@ -168,20 +157,20 @@ extension Resolver {
 
     private mutating func makeAttempt(
         _ key: QueryKey, to upstream: SocketAddress, over transport: DNSTransport,
-        until deadline: BootInstant, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
+        until deadline: BootInstant, _ context: inout ResolverContext
     ) -> Attempt {
-        let isPlain = health[upstream]?.ednsDisabledUntil.map { now < $0 } ?? false
+        let isPlain = health[upstream]?.ednsDisabledUntil.map { context.now < $0 } ?? false
         let mappings = route(of: key.question.name)?.mappings ?? []
         let attempt = Attempt(
             exchange: nextExchange, upstream: upstream, transport: transport,
-            queryID: UInt16(truncatingIfNeeded: random.next()),
-            randomizedName: randomizeCase(mappings.lanQuestion(key.question).name, random: &random),
+            queryID: UInt16(truncatingIfNeeded: context.random.next()),
+            randomizedName: randomizeCase(
+                mappings.lanQuestion(key.question).name, random: &context.random),
             mappings: mappings, usesEDNS: !isPlain,
-            sentAt: now, deadline: deadline)
+            sentAt: context.now, deadline: deadline)
         nextExchange += 1
         counters.upstreamQueries += 1
-        actions.append(
+        context.act(
             .queryUpstream(
                 exchange: attempt.exchange, to: upstream, over: transport, attempt.message(key)))
         return attempt
@@ -194,19 +183,17 @@ extension Resolver {
         question: DNSQuestion(.root, .ns), dnssecOK: false, checkingDisabled: false)
 
     /// Probes upstreams whose backoff has expired, without delaying any client.
-    private mutating func probe(
-        _ servers: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    private mutating func probe(_ servers: [SocketAddress], _ context: inout ResolverContext) {
         guard servers.count > 1 else { return }
         for upstream in servers {
-            guard let state = health[upstream], state.isUnhealthy, !state.isInBackoff(at: now)
+            guard let state = health[upstream], state.isUnhealthy,
+                !state.isInBackoff(at: context.now)
             else { continue }
-            health[upstream]?.noteProbe(at: now)
-            let deadline = now + Resolver.attemptTimeouts[0]
+            health[upstream]?.noteProbe(at: context.now)
+            let deadline = context.now + Resolver.attemptTimeouts[0]
             let attempt = makeAttempt(
                 Resolver.probeKey, to: upstream, over: transport(to: upstream), until: deadline,
-                at: now, random: &random, into: &actions)
+                &context)
             probes[attempt.exchange] = attempt
             earliestDeadline = earlier(earliestDeadline, deadline)
         }
@@ -215,16 +202,16 @@ extension Resolver {
     // MARK: Time
 
     /// Cancels expired attempts and hedges slow ones.
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [ResolverAction]
-    ) {
-        for exchange in probes.filter({ $0.value.deadline <= now }).keys.sorted() {
+    package mutating func timeout(_ context: inout ResolverContext) {
+        for exchange in probes.filter({ $0.value.deadline <= context.now }).keys.sorted() {
             probes[exchange] = nil
-            actions.append(.closeExchange(exchange))
+            context.act(.closeExchange(exchange))
         }
-        let due = pending.values.filter { $0.nextEvent <= now }.sorted { $0.serial < $1.serial }
+        let due = pending.values.filter { $0.nextEvent <= context.now }.sorted {
+            $0.serial < $1.serial
+        }
         for question in due {
-            advance(question.key, at: now, random: &random, into: &actions)
+            advance(question.key, &context)
         }
         earliestDeadline = pending.values.lazy.map(\.nextEvent).min()
         for attempt in probes.values {
@@ -232,24 +219,22 @@ extension Resolver {
         }
     }
 
-    private mutating func advance(
-        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ResolverAction]
-    ) {
+    private mutating func advance(_ key: QueryKey, _ context: inout ResolverContext) {
+        let now = context.now
         guard let question = pending[key] else { return }
-        if let staleAt = question.staleAt, staleAt <= now { serveStale(key, at: now, &actions) }
+        if let staleAt = question.staleAt, staleAt <= now { serveStale(key, &context) }
         for attempt in question.live where attempt.deadline <= now {
             health[attempt.upstream]?.recordFailure(at: now)
             if exchanges.count <= Resolver.overdueLimit {
                 pending[key]?.live.removeAll { $0.exchange == attempt.exchange }
                 pending[key]?.overdue.append(attempt)
             } else {
-                withdraw(attempt, of: key, into: &actions)
+                withdraw(attempt, of: key, &context)
             }
         }
         guard let rest = pending[key] else { return }
         if rest.live.isEmpty {
-            return tryNext(key, at: now, random: &random, into: &actions)
+            return tryNext(key, &context)
         }
         guard let hedgeAt = rest.hedgeAt, hedgeAt <= now else { return }
         pending[key]?.hedgeAt = nil
@@ -258,16 +243,14 @@ extension Resolver {
             exchanges.count < Resolver.maximumPending
         else { return }
         counters.hedges += 1
-        tryNext(key, at: now, random: &random, into: &actions)
+        tryNext(key, &context)
     }
 
     /// Cancels one attempt. The query stays pending.
-    mutating func withdraw(
-        _ attempt: Attempt, of key: QueryKey, into actions: inout [ResolverAction]
-    ) {
+    mutating func withdraw(_ attempt: Attempt, of key: QueryKey, _ context: inout ResolverContext) {
         pending[key]?.live.removeAll { $0.exchange == attempt.exchange }
         pending[key]?.overdue.removeAll { $0.exchange == attempt.exchange }
         exchanges[attempt.exchange] = nil
-        actions.append(.closeExchange(attempt.exchange))
+        context.act(.closeExchange(attempt.exchange))
     }
 }

@@ -106,31 +106,31 @@ package struct Resolver {
     /// The number of sources that the rate limiter tracks.
     package var knownSources: Int { limiter.count }
 
-    /// When to call ``timeout(at:random:into:)`` next. It may be earlier than necessary.
+    /// When to call ``timeout(_:)`` next. It may be earlier than necessary.
     package var deadline: BootInstant? {
         pending.isEmpty && probes.isEmpty ? nil : earliestDeadline
     }
 
     /// Handles a client's query.
     package mutating func receive(
-        query bytes: [UInt8], from client: DNSClient, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
+        query bytes: [UInt8], from client: DNSClient, _ context: inout ResolverContext
     ) {
         switch parseQuery(bytes) {
-        case .ignore(let reason): drop(reason, into: &actions)
+        case .ignore(let reason): drop(reason, &context)
         case .refuse(let response):
-            guard admit(client, isVerified: false, at: now) else {
-                return actions.append(.dropped(.rateLimited))
+            guard admit(client, isVerified: false, at: context.now) else {
+                return context.act(.dropped(.rateLimited))
             }
             counters.rejected += 1
-            actions.append(.reply(to: client, response))
+            context.act(.reply(to: client, response))
         case .query(var query):
-            let isVerified = checkCookie(of: &query, client, at: now, random: &random)
-            if admit(client, isVerified: isVerified, at: now) {
+            let isVerified = checkCookie(
+                of: &query, client, at: context.now, random: &context.random)
+            if admit(client, isVerified: isVerified, at: context.now) {
                 query.isForHostServer = isForHostServer(query.question.name, from: client)
-                answer(query, client: client, at: now, random: &random, into: &actions)
+                answer(query, client: client, &context)
             } else {
-                limit(query, client, into: &actions)
+                limit(query, client, &context)
             }
         }
     }
@@ -138,15 +138,14 @@ package struct Resolver {
     /// Handles a rate-limited query. TCP clients get REFUSED. Over UDP, every second query gets a
     /// truncated response and the rest are dropped. A real client then retries over TCP, where a
     /// spoofer cannot use up its quota.
-    private func limit(
-        _ query: ClientQuery, _ client: DNSClient, into actions: inout [ResolverAction]
-    ) {
+    private func limit(_ query: ClientQuery, _ client: DNSClient, _ context: inout ResolverContext)
+    {
         if client.transport == .tcp {
-            actions.append(.reply(to: client, query.emptyResponse(.refused)))
+            context.act(.reply(to: client, query.emptyResponse(.refused)))
         } else if counters.rateLimited % 2 == 1 {
-            actions.append(.reply(to: client, query.truncatedResponse()))
+            context.act(.reply(to: client, query.truncatedResponse()))
         } else {
-            actions.append(.dropped(.rateLimited))
+            context.act(.dropped(.rateLimited))
         }
     }
 
@@ -187,20 +186,18 @@ package struct Resolver {
             && !configuration.localClients.contains(source)
     }
 
-    mutating func answer(
-        _ query: ClientQuery, client: DNSClient, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ResolverAction]
-    ) {
+    mutating func answer(_ query: ClientQuery, client: DNSClient, _ context: inout ResolverContext)
+    {
         var query = query
-        switch answerLocally(&query, client: client, at: now) {
+        switch answerLocally(&query, client: client, at: context.now) {
         case .response(let response, let origin):
             let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
-            reply(response, to: waiting, origin, into: &actions)
+            reply(response, to: waiting, origin, &context)
         case .expiring(let response):
             let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
-            reply(response, to: waiting, .cache, into: &actions)
-            prefetch(query.key, at: now, random: &random, into: &actions)
-        case .unknown: ask(query, client: client, at: now, random: &random, into: &actions)
+            reply(response, to: waiting, .cache, &context)
+            prefetch(query.key, &context)
+        case .unknown: ask(query, client: client, &context)
         }
     }
 

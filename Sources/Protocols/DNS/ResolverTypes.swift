@@ -131,6 +131,8 @@ package enum ResolverAction: Hashable, Sendable {
     case answered(AnsweredQuery)
 }
 
+package typealias ResolverContext = CoreContext<BootInstant, ResolverAction>
+
 /// Why a message was dropped.
 package enum DNSDropReason: String, Hashable, Sendable, CaseIterable {
     /// Fewer bytes than a header.

@@ -58,23 +58,18 @@ package struct Beacon: Sendable {
         }
     }
 
-    mutating func timeout(
-        on node: inout DHTNode, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
-        guard let due = deadline(on: node), due <= now else { return }
+    mutating func timeout(on node: inout DHTNode, _ context: inout DHTContext) {
+        guard let due = deadline(on: node), due <= context.now.boot else { return }
         let keys = RendezvousKeys(Self.slot, secret: secret)
         operation = node.watch(
-            keys.signer.publicKey, salt: keys.salt, newerThan: nil, at: nil, now: now,
-            random: &random, into: &actions)
-        if operation == nil { retryLater(at: now) }
+            keys.signer.publicKey, salt: keys.salt, newerThan: nil, at: nil, &context)
+        if operation == nil { retryLater(at: context.now.boot) }
     }
 
     /// Returns `false` if `result` belongs to another operation.
-    mutating func handle(
-        _ result: DHTAction, on node: inout DHTNode, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) -> Bool {
+    mutating func handle(_ result: DHTAction, on node: inout DHTNode, _ context: inout DHTContext)
+        -> Bool
+    {
         guard let operation, result.operation == operation else { return false }
         switch result {
         case .earlyResult:
@@ -84,13 +79,13 @@ package struct Beacon: Sendable {
             let isWriting =
                 role == .writer
                 && node.put(
-                    .mutable(successor(of: lookup.item, random: &random)), after: operation,
-                    at: now, random: &random, into: &actions)
-            if !isWriting { retryLater(at: now) }
+                    .mutable(successor(of: lookup.item, random: &context.random)), after: operation,
+                    &context)
+            if !isWriting { retryLater(at: context.now.boot) }
         case .stored(_, let written) where written.stored + written.conflicts > 0:
-            restart(at: now + (renewal ?? Self.shortestRenewal))
+            restart(at: context.now.boot + (renewal ?? Self.shortestRenewal))
         default:
-            retryLater(at: now)
+            retryLater(at: context.now.boot)
         }
         return true
     }

@@ -152,25 +152,23 @@ package struct DHTAgent: Sendable {
     /// Runs `body` on the node and passes the resulting actions to the rendezvous.
     @discardableResult
     package mutating func with<Result>(
-        at now: Now, random: inout SeededGenerator, into actions: inout [DHTAction],
-        _ body: (inout DHTNode, inout SeededGenerator, inout [DHTAction]) -> Result
+        _ context: inout DHTContext, _ body: (inout DHTNode, inout DHTContext) -> Result
     ) -> Result {
         var results: [DHTAction] = []
-        let result = body(&node, &random, &results)
-        take(results, at: now, random: &random, into: &actions)
+        let result = context.run(into: &results) { body(&node, &$0) }
+        take(results, &context)
         return result
     }
 
     // MARK: - Packets and timers
 
-    /// See ``DHTNode/receive(_:from:room:at:random:into:)``.
+    /// See ``DHTNode/receive(_:from:room:_:)``.
     package mutating func receive(
-        _ datagram: [UInt8], from source: SocketAddress, room: Int? = nil, at now: Now,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ datagram: [UInt8], from source: SocketAddress, room: Int? = nil,
+        _ context: inout DHTContext
     ) {
-        with(at: now, random: &random, into: &actions) { node, random, results in
-            node.receive(
-                datagram, from: source, room: room, at: now.boot, random: &random, into: &results)
+        with(&context) { node, context in
+            node.receive(datagram, from: source, room: room, &context)
         }
     }
 
@@ -182,129 +180,121 @@ package struct DHTAgent: Sendable {
         return next
     }
 
-    package mutating func timeout(
-        at now: Now, random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
+    package mutating func timeout(_ context: inout DHTContext) {
+        let now = context.now
         if let last = lastTimeout,
             abs(now.wall.seconds - last.wall.seconds - (now.boot - last.boot).components.seconds)
                 > Self.clockStep
         {
             restartSearches(at: now.boot)
-            actions.append(.clockStepped)
+            context.act(.clockStepped)
         }
         lastTimeout = now
         if let due = node.deadline, due <= now.boot {
-            with(at: now, random: &random, into: &actions) { node, random, results in
-                node.timeout(at: now.boot, random: &random, into: &results)
+            with(&context) { node, context in
+                node.timeout(&context)
             }
         }
-        var lookup: [DHTAction] = []
-        beacon?.timeout(on: &node, at: now.boot, random: &random, into: &lookup)
-        take(lookup, at: now, random: &random, into: &actions)
+        let lookup = context.run { beacon?.timeout(on: &node, &$0) }
+        take(lookup, &context)
         for secret in Secret.allCases {
-            var results: [DHTAction] = []
-            exchanges[secret]?.timeout(on: &node, at: now, random: &random, into: &results)
-            take(results, at: now, random: &random, into: &actions)
-            for name in announcers[secret]?.timeout(at: now, random: &random) ?? [] {
+            let results = context.run { exchanges[secret]?.timeout(on: &node, &$0) }
+            take(results, &context)
+            for name in announcers[secret]?.timeout(at: now, random: &context.random) ?? [] {
                 let port = announcers[secret]?.announcedPort
-                announce(name, port: port, at: now, random: &random, into: &actions)
+                announce(name, port: port, &context)
             }
             guard let due = rendezvous[secret]?.deadline, due <= now.boot else { continue }
-            var wanted: [RendezvousAction] = []
-            rendezvous[secret]?.timeout(at: now, random: &random, into: &wanted)
-            perform(wanted, under: secret, at: now, random: &random, into: &actions)
+            let wanted = context.run { rendezvous[secret]?.timeout(&$0) }
+            perform(wanted, under: secret, &context)
         }
     }
 
     // MARK: - Action dispatch
 
-    private mutating func announce(
-        _ name: KademliaID, port: UInt16?, at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    private mutating func announce(_ name: KademliaID, port: UInt16?, _ context: inout DHTContext) {
         var results: [DHTAction] = []
-        let operation = node.findPeers(
-            of: name, announcing: port, at: now.boot, random: &random, into: &results)
+        let operation = context.run(into: &results) {
+            node.findPeers(of: name, announcing: port, &$0)
+        }
         if let operation { announcements.insert(operation) }
-        take(results, at: now, random: &random, into: &actions)
+        take(results, &context)
     }
 
-    private mutating func take(
-        _ results: [DHTAction], at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    private mutating func take(_ results: [DHTAction], _ context: inout DHTContext) {
         for result in results {
-            if takeBeacon(result, at: now, random: &random, into: &actions) { continue }
-            if takeSignals(result, at: now, random: &random, into: &actions) { continue }
+            if takeBeacon(result, &context) { continue }
+            if takeSignals(result, &context) { continue }
             switch result {
             case .lookupFinished(let operation, let lookupResult):
                 if announcements.remove(operation) != nil {
                     let peers = lookupResult.peers.prefix(PeerAnnouncer.peerLimit)
-                    if !peers.isEmpty { actions.append(.foundPeers(Array(peers))) }
+                    if !peers.isEmpty { context.act(.foundPeers(Array(peers))) }
                     continue
                 }
                 guard let slot = slots[operation] else {
-                    actions.append(result)
+                    context.act(result)
                     continue
                 }
                 var wanted: [RendezvousAction] = []
-                rendezvous[slot.secret]?.read(
-                    slot.slot, item: lookupResult.item, storageNodes: lookupResult.storageNodes,
-                    at: now,
-                    random: &random,
-                    into: &wanted)
+                context.run(into: &wanted) {
+                    rendezvous[slot.secret]?.read(
+                        slot.slot, item: lookupResult.item, storageNodes: lookupResult.storageNodes,
+                        &$0)
+                }
                 // The lookup's result is only needed for a write.
                 if !wanted.contains(where: \.isWrite) { forget(operation) }
-                perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
+                perform(wanted, under: slot.secret, &context)
             case .stored(let operation, let storing):
                 guard let slot = slots[operation] else {
-                    actions.append(result)
+                    context.act(result)
                     continue
                 }
                 forget(operation)
                 rendezvous[slot.secret]?.wrote(
-                    slot.slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
-                    random: &random)
+                    slot.slot, stored: storing.stored, conflicts: storing.conflicts,
+                    at: context.now,
+                    random: &context.random)
             case .earlyResult(let operation, let item):
                 // Contact the members found so far instead of waiting for the slowest DHT node.
                 guard let slot = slots[operation] else { continue }
-                var wanted: [RendezvousAction] = []
-                rendezvous[slot.secret]?.earlyResult(slot.slot, item: item, at: now, into: &wanted)
-                perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
+                let wanted = context.run {
+                    rendezvous[slot.secret]?.earlyResult(slot.slot, item: item, &$0)
+                }
+                perform(wanted, under: slot.secret, &context)
             case .met:
-                if node.nodeCount == 1 { restartSearches(at: now.boot) }
-                actions.append(result)
+                if node.nodeCount == 1 { restartSearches(at: context.now.boot) }
+                context.act(result)
             case .online:
-                restartSearches(at: now.boot)
-                actions.append(result)
+                restartSearches(at: context.now.boot)
+                context.act(result)
             case .send, .observed, .queried, .signal, .clockStepped, .found, .foundPeers, .dropped:
-                actions.append(result)
+                context.act(result)
             }
         }
     }
 
     /// Returns whether `result` belongs to the beacon.
-    private mutating func takeBeacon(
-        _ result: DHTAction, at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) -> Bool {
+    private mutating func takeBeacon(_ result: DHTAction, _ context: inout DHTContext) -> Bool {
         var write: [DHTAction] = []
-        guard beacon?.handle(result, on: &node, at: now.boot, random: &random, into: &write) == true
-        else { return false }
-        take(write, at: now, random: &random, into: &actions)
+        let isHandled = context.run(into: &write) { beacon?.handle(result, on: &node, &$0) }
+        guard isHandled == true else { return false }
+        take(write, &context)
         return true
     }
 
     /// Returns whether `result` belongs to an exchange of signals.
-    private mutating func takeSignals(
-        _ result: DHTAction, at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) -> Bool {
+    private mutating func takeSignals(_ result: DHTAction, _ context: inout DHTContext) -> Bool {
         for secret in Secret.allCases {
-            guard let payloads = exchanges[secret]?.handle(result, at: now, random: &random) else {
+            guard
+                let payloads = exchanges[secret]?.handle(
+                    result, at: context.now, random: &context.random)
+            else {
                 continue
             }
-            actions += payloads.map { .signal($0, isUnderRotatedSecret: secret == .rotated) }
+            context.actions += payloads.map {
+                .signal($0, isUnderRotatedSecret: secret == .rotated)
+            }
             return true
         }
         return false
@@ -325,9 +315,7 @@ package struct DHTAgent: Sendable {
     }
 
     private mutating func perform(
-        _ wanted: [RendezvousAction], under secret: Secret, at now: Now,
-        random: inout SeededGenerator,
-        into actions: inout [DHTAction]
+        _ wanted: [RendezvousAction], under secret: Secret, _ context: inout DHTContext
     ) {
         for action in wanted {
             switch action {
@@ -338,32 +326,32 @@ package struct DHTAgent: Sendable {
                     forget(former)
                 }
                 var results: [DHTAction] = []
-                let operation = node.get(
-                    key, salt: salt, isScan: rendezvous[secret]?.publishes(in: target) == false,
-                    at: now.boot, random: &random, into: &results)
+                let operation = context.run(into: &results) {
+                    node.get(
+                        key, salt: salt, isScan: rendezvous[secret]?.publishes(in: target) == false,
+                        &$0)
+                }
                 if let operation {
                     slots[operation] = slot
                     latestLookups[slot] = operation
                 }
-                take(results, at: now, random: &random, into: &actions)
+                take(results, &context)
             case .write(let slot, let item):
                 var results: [DHTAction] = []
                 let isBegun =
-                    latestLookups[Slot(secret: secret, slot: slot)].map {
-                        node.put(
-                            .mutable(item), after: $0, at: now.boot, random: &random,
-                            into: &results)
+                    latestLookups[Slot(secret: secret, slot: slot)].map { lookup in
+                        context.run(into: &results) { node.put(.mutable(item), after: lookup, &$0) }
                     } ?? false
                 if isBegun {
-                    take(results, at: now, random: &random, into: &actions)
+                    take(results, &context)
                 } else {
                     rendezvous[secret]?.wrote(
-                        slot, stored: 0, conflicts: 0, at: now, random: &random)
+                        slot, stored: 0, conflicts: 0, at: context.now, random: &context.random)
                 }
             case .found(let records):
-                actions.append(.found(records))
+                context.act(.found(records))
             case .dropped:
-                actions.append(.dropped(.foreignSlot))
+                context.act(.dropped(.foreignSlot))
             }
         }
     }

@@ -46,73 +46,68 @@ struct DHTMaintenance: Sendable {
 extension DHTNode {
     /// Asks several nodes for this node's external address, which may have changed.
     package mutating func refreshExternalAddress(at now: BootInstant) {
-        guard upkeep.addressRefreshes.spend(at: now, interval: .seconds(600), burst: 8) else {
+        guard maintenance.addressRefreshes.spend(at: now, interval: .seconds(600), burst: 8) else {
             return
         }
-        upkeep.selfLookupAt = min(upkeep.selfLookupAt, now)
+        maintenance.selfLookupAt = min(maintenance.selfLookupAt, now)
     }
 
-    mutating func runMaintenance(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
-        tokens.rotate(at: now, random: &random)
+    mutating func runMaintenance(_ context: inout DHTContext) {
+        let now = context.now.boot
+        tokens.rotate(at: now, random: &context.random)
         if reachability.advance(at: now) {
             updateReachability(at: now)
             // Only nodes that know this one can prove that it is reachable.
-            if reachability.serves { upkeep.selfLookupAt = now }
+            if reachability.serves { maintenance.selfLookupAt = now }
         }
-        if upkeep.selfLookupAt <= now {
-            upkeep.attempts += 1
+        if maintenance.selfLookupAt <= now {
+            maintenance.attempts += 1
             let pause = DHTMaintenance.pause(
-                afterAttempt: upkeep.attempts, isKnown: nodeCount > 0,
+                afterAttempt: maintenance.attempts, isKnown: nodeCount > 0,
                 isServer: reachability.isLikelyServer)
-            upkeep.selfLookupAt = now + pause + random.duration(in: .zero...(pause / 4))
+            maintenance.selfLookupAt =
+                now + pause + context.random.duration(in: .zero...(pause / 4))
             for family in IPFamily.allCases {
                 guard let target = tables[family]?.ownID else { continue }
                 _ = walk(
                     Lookup(target: target, kind: .findNode, rules: rules), isMaintenance: true,
-                    at: now,
-                    random: &random, into: &actions)
+                    &context)
             }
-            pingMissingBootstrapNodes(at: now, random: &random, into: &actions)
+            pingMissingBootstrapNodes(&context)
         }
-        guard upkeep.tickAt <= now else { return }
-        upkeep.tickAt = now + DHTMaintenance.tick
+        guard maintenance.tickAt <= now else { return }
+        maintenance.tickAt = now + DHTMaintenance.tick
         storage.expire(at: now)
         pacer.expire(at: now)
         budget.expire(at: now)
         recentHolders.expire(at: now)
-        if nodeCount == 0, upkeep.attempts > 3 {
+        if nodeCount == 0, maintenance.attempts > 3 {
             // The network was down, so bootstrap again.
-            upkeep.attempts = 0
-            upkeep.selfLookupAt = min(upkeep.selfLookupAt, now + .seconds(60))
+            maintenance.attempts = 0
+            maintenance.selfLookupAt = min(maintenance.selfLookupAt, now + .seconds(60))
         }
         guard reachability.isLikelyServer || !isOnline else { return }
         for family in IPFamily.allCases {
             if let stale = tables[family]?.stalest(olderThan: staleAge, at: now) {
-                ask(
-                    .ping, stale.address, for: .upkeep, at: now, random: &random, into: &actions)
+                ask(.ping, stale.address, for: .maintenance, &context)
             } else if let bucket = tables[family]?.bucketToRefresh(
                 after: DHTMaintenance.freshness, at: now), let ownID = tables[family]?.ownID
             {
-                let target = ownID.randomID(sharing: bucket, random: &random)
+                let target = ownID.randomID(sharing: bucket, random: &context.random)
                 _ = walk(
                     Lookup(target: target, kind: .findNode, rules: rules), isMaintenance: true,
-                    at: now,
-                    random: &random, into: &actions)
+                    &context)
             }
         }
     }
 
     /// Pings bootstrap addresses that are not in the table, so that a small network recovers from a
     /// partition. Skipped on the public DHT, which does not partition and has busy routers.
-    private mutating func pingMissingBootstrapNodes(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
+    private mutating func pingMissingBootstrapNodes(_ context: inout DHTContext) {
         guard !rules.startsReadOnly, nodeCount > 0 else { return }
         let lost = bootstrap.filter { tables[$0.family]?.contains($0) == false }
-        for address in lost.shuffled(using: &random).prefix(2) {
-            ask(.ping, address, for: .upkeep, at: now, random: &random, into: &actions)
+        for address in lost.shuffled(using: &context.random).prefix(2) {
+            ask(.ping, address, for: .maintenance, &context)
         }
     }
 
@@ -143,8 +138,8 @@ extension DHTNode {
         tables[family]?.rename(
             KademliaID(
                 for: ip, seed: UInt8(truncatingIfNeeded: random.next()), random: &random), at: now)
-        upkeep.attempts = 0
-        upkeep.selfLookupAt = now
+        maintenance.attempts = 0
+        maintenance.selfLookupAt = now
     }
 
     // MARK: - Persistence

@@ -33,12 +33,9 @@ extension DHTNode {
     ///
     /// - Returns: `nil` if too many lookups are running.
     package mutating func findPeers(
-        of infoHash: KademliaID, announcing port: UInt16? = nil, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        of infoHash: KademliaID, announcing port: UInt16? = nil, _ context: inout DHTContext
     ) -> DHTOperation? {
-        let operation = walk(
-            Lookup(target: infoHash, kind: .getPeers, rules: rules), at: now, random: &random,
-            into: &actions)
+        let operation = walk(Lookup(target: infoHash, kind: .getPeers, rules: rules), &context)
         if let operation { operations[operation]?.announcedPort = port }
         return operation
     }
@@ -47,14 +44,13 @@ extension DHTNode {
     ///
     /// - Parameter isScan: no write follows, and other lookups go first.
     package mutating func get(
-        _ key: NodeID, salt: [UInt8], isScan: Bool = false, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ key: NodeID, salt: [UInt8], isScan: Bool = false, _ context: inout DHTContext
     ) -> DHTOperation? {
         var lookup = Lookup(
             target: MutableItem.target(key: key, salt: salt), kind: .getMutable(key, salt: salt),
             rules: rules)
         if isScan { lookup.urgency = .scan }
-        return walk(lookup, at: now, random: &random, into: &actions)
+        return walk(lookup, &context)
     }
 
     /// Reads a mutable value ahead of other lookups, unless its sequence number is at most `sequence`.
@@ -62,7 +58,7 @@ extension DHTNode {
     /// - Parameter holders: the only nodes to query; `nil` looks for the closest ones.
     mutating func watch(
         _ key: NodeID, salt: [UInt8], newerThan sequence: Int64?, at holders: [SocketAddress]?,
-        now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ context: inout DHTContext
     ) -> DHTOperation? {
         var lookup = Lookup(
             target: MutableItem.target(key: key, salt: salt), kind: .getMutable(key, salt: salt),
@@ -71,17 +67,12 @@ extension DHTNode {
         lookup.knownSequence = sequence
         lookup.isPoll = holders != nil
         for holder in holders ?? [] { lookup.add(holder) }
-        return walk(lookup, at: now, random: &random, into: &actions)
+        return walk(lookup, &context)
     }
 
     /// Looks up an immutable value and the nodes that would store it.
-    package mutating func get(
-        _ target: KademliaID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) -> DHTOperation? {
-        walk(
-            Lookup(target: target, kind: .get, rules: rules), at: now, random: &random,
-            into: &actions)
+    package mutating func get(_ target: KademliaID, _ context: inout DHTContext) -> DHTOperation? {
+        walk(Lookup(target: target, kind: .get, rules: rules), &context)
     }
 
     /// Stores a value on the closest nodes of a finished lookup. A mutable value is written only
@@ -89,13 +80,12 @@ extension DHTNode {
     ///
     /// - Returns: `false` if the lookup has expired, is still running, or found no nodes.
     package mutating func put(
-        _ value: StoredValue, after operation: DHTOperation, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ value: StoredValue, after operation: DHTOperation, _ context: inout DHTContext
     ) -> Bool {
         guard let running = operations[operation], running.hasEnded, running.writing == nil,
             running.lookup.target == value.target
         else { return false }
-        return write(after: operation, at: now, random: &random, into: &actions) { storer in
+        return write(after: operation, &context) { storer in
             var comparing: Int64?
             if case .mutable = value { comparing = storer.sequence ?? 0 }
             return .put(value, comparing: comparing, token: storer.token ?? [])
@@ -104,10 +94,9 @@ extension DHTNode {
 
     // MARK: - Lookups
 
-    mutating func walk(
-        _ start: Lookup, isMaintenance: Bool = false, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) -> DHTOperation? {
+    mutating func walk(_ start: Lookup, isMaintenance: Bool = false, _ context: inout DHTContext)
+        -> DHTOperation?
+    {
         // Signals are few, and must not fail because scans wait for the budget.
         guard
             operations.count < Self.operationLimit * secretCount || forgetOldest()
@@ -122,11 +111,11 @@ extension DHTNode {
             else { return nil }
             lookup.urgency = .maintenance
         }
-        if !lookup.isPoll { addKnownNodes(to: &lookup, at: now) }
+        if !lookup.isPoll { addKnownNodes(to: &lookup, at: context.now.boot) }
         let operation = DHTOperation(number: nextOperation)
         nextOperation += 1
         operations[operation] = RunningOperation(lookup: lookup, isMaintenance: isMaintenance)
-        advance(operation, at: now, random: &random, into: &actions)
+        advance(operation, &context)
         return operation
     }
 
@@ -160,10 +149,7 @@ extension DHTNode {
     }
 
     /// Queries the next candidates, and finishes the lookup if none are left.
-    mutating func advance(
-        _ operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    mutating func advance(_ operation: DHTOperation, _ context: inout DHTContext) {
         guard let running = operations[operation], !running.hasEnded else { return }
         let (target, kind) = (running.lookup.target, running.lookup.kind)
         let method: KRPCQuery.Method =
@@ -175,21 +161,21 @@ extension DHTNode {
         let claim = claim(of: operation, running.lookup)
         var isWaiting = false
         while let address = operations[operation]?.lookup.next(where: { [budget] address in
-            let isAdmitted = claim.map { budget.admits(address, $0, at: now) } ?? true
+            let isAdmitted = claim.map { budget.admits(address, $0, at: context.now.boot) } ?? true
             isWaiting = isWaiting || !isAdmitted
             return isAdmitted
         }) {
-            let lacksStorage = kind.isGet && storageSupport.isMissing(at: address, at: now)
+            let lacksStorage =
+                kind.isGet && storageSupport.isMissing(at: address, at: context.now.boot)
             let method = lacksStorage ? .findNode(target: target) : method
-            let isSent = ask(
-                method, address, for: .walk(operation), at: now, random: &random, into: &actions)
+            let isSent = ask(method, address, for: .walk(operation), &context)
             if !isSent { operations[operation]?.lookup.mark(address, .failed) }
         }
         operations[operation]?.isWaiting = isWaiting
-        if isWaiting { resumeAt = resumeAt ?? now + Self.resumeInterval }
+        if isWaiting { resumeAt = resumeAt ?? context.now.boot + Self.resumeInterval }
         guard operations[operation]?.lookup.isFinished == true else { return }
         operations[operation]?.hasEnded = true
-        end(operation, at: now, random: &random, into: &actions)
+        end(operation, &context)
     }
 
     /// Lookups take turns, because those that shared a scarce budget would all finish late.
@@ -207,22 +193,17 @@ extension DHTNode {
         return ahead < Self.concurrentLookups ? .most : .little
     }
 
-    mutating func resume(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
+    mutating func resume(_ context: inout DHTContext) {
         resumeAt = nil
         let waiting = operations.filter(\.value.isWaiting).map { ($1.lookup.urgency, $0) }
         for (_, operation) in waiting.sorted(by: <) {
-            advance(operation, at: now, random: &random, into: &actions)
+            advance(operation, &context)
         }
     }
 
     func isRunning(_ operation: DHTOperation) -> Bool { operations[operation]?.hasEnded == false }
 
-    private mutating func end(
-        _ operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    private mutating func end(_ operation: DHTOperation, _ context: inout DHTContext) {
         guard let running = operations[operation] else { return }
         for family in tables.keys where !running.lookup.isPoll && running.lookup.urgency != .scan {
             sizes[family, default: SizeEstimate()].add(
@@ -232,20 +213,20 @@ extension DHTNode {
             operations[operation] = nil
             return
         }
-        keepResult(of: operation, until: now + Self.resultLifetime)
+        keepResult(of: operation, until: context.now.boot + Self.resultLifetime)
         let lookup = running.lookup
         if rules.pacesQueries, !lookup.isPoll {
             recentHolders.record(
-                lookup.storageNodes.compactMap(\.contact), of: lookup.target, at: now)
+                lookup.storageNodes.compactMap(\.contact), of: lookup.target, at: context.now.boot)
         }
-        actions.append(
+        context.act(
             .lookupFinished(
                 operation,
                 DHTLookupResult(
                     item: lookup.best, value: lookup.immutable, peers: lookup.peers,
                     answered: lookup.answeredCount, holders: lookup.storageNodes.map(\.address))))
         guard let port = running.announcedPort else { return }
-        write(after: operation, at: now, random: &random, into: &actions) { [externalAddress] in
+        write(after: operation, &context) { [externalAddress] in
             .announcePeer(
                 infoHash: lookup.target, port: externalAddress[$0.address.family]?.port ?? port,
                 isImplied: true, token: $0.token ?? [])
@@ -257,24 +238,22 @@ extension DHTNode {
     /// Sends a query to each storage node of a finished lookup. Returns `false` if it has none.
     @discardableResult
     private mutating func write(
-        after operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction], method: (Lookup.Candidate) -> KRPCQuery.Method
+        after operation: DHTOperation, _ context: inout DHTContext,
+        method: (Lookup.Candidate) -> KRPCQuery.Method
     ) -> Bool {
         let storageNodes = operations[operation]?.lookup.storageNodes ?? []
         guard !storageNodes.isEmpty else { return false }
         operations[operation]?.writing = .init(waiting: storageNodes.count)
         operations[operation]?.expiresAt = nil
         for storer in storageNodes {
-            let isSent = ask(
-                method(storer), storer.address, for: .store(operation), at: now, random: &random,
-                into: &actions)
-            if !isSent { wrote(operation, .failed, into: &actions) }
+            let isSent = ask(method(storer), storer.address, for: .store(operation), &context)
+            if !isSent { wrote(operation, .failed, &context) }
         }
         return true
     }
 
     mutating func wrote(
-        _ operation: DHTOperation, _ result: WriteResult, into actions: inout [DHTAction]
+        _ operation: DHTOperation, _ result: WriteResult, _ context: inout DHTContext
     ) {
         guard var writing = operations[operation]?.writing else { return }
         writing.waiting -= 1
@@ -287,7 +266,7 @@ extension DHTNode {
             operations[operation]?.writing = writing
         } else {
             operations[operation] = nil
-            actions.append(.stored(operation, writing.result))
+            context.act(.stored(operation, writing.result))
         }
     }
 }

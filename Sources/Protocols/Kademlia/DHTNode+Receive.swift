@@ -7,11 +7,11 @@ extension DHTNode {
     /// - Parameter room: the received size in bytes, including padding; `nil` if it was not padded.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, room: Int? = nil,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ context: inout DHTContext
     ) {
         let replyLimit = rules.limitsAmplification ? room ?? datagram.count : nil
         guard source.isUsable, tables[source.family] != nil else {
-            actions.append(.dropped(.malformed))
+            context.act(.dropped(.malformed))
             return
         }
         let message: KRPCMessage
@@ -19,37 +19,35 @@ extension DHTNode {
             message = try KRPCMessage(decoding: datagram)
         } catch {
             guard case .refused(let transaction, let failure) = error, reachability.serves,
-                limiter.admitsQuery(from: source.ip, at: now)
+                limiter.admitsQuery(from: source.ip, at: context.now.boot)
             else {
-                actions.append(.dropped(.malformed))
+                context.act(.dropped(.malformed))
                 return
             }
             let answer = KRPCMessage(
                 transaction: transaction, body: .failure(failure),
                 version: DHTConfiguration.version, observed: source)
-            reply(answer, to: source, limit: replyLimit, at: now, into: &actions)
+            reply(answer, to: source, limit: replyLimit, &context)
             return
         }
         switch message.body {
         case .query(let query):
-            receiveQuery(
-                query, message, from: source, replyLimit: replyLimit, at: now, random: &random,
-                into: &actions)
+            receiveQuery(query, message, from: source, replyLimit: replyLimit, &context)
         case .response(let response):
             guard let query = takePending(message, from: source) else {
-                actions.append(.dropped(.unexpected))
+                context.act(.dropped(.unexpected))
                 return
             }
-            note(message, answering: query, at: now, into: &actions)
-            receiveResponse(response, to: query, at: now, random: &random, into: &actions)
+            note(message, answering: query, &context)
+            receiveResponse(response, to: query, &context)
         case .failure(let failure):
             guard let query = takePending(message, from: source) else {
-                actions.append(.dropped(.unexpected))
+                context.act(.dropped(.unexpected))
                 return
             }
-            note(message, answering: query, at: now, into: &actions)
+            note(message, answering: query, &context)
             let isConflict = failure.code == 301 || failure.code == 302
-            failed(query, isConflict: isConflict, at: now, random: &random, into: &actions)
+            failed(query, isConflict: isConflict, &context)
         }
     }
 
@@ -65,21 +63,19 @@ extension DHTNode {
     }
 
     private mutating func note(
-        _ message: KRPCMessage, answering query: PendingQuery, at now: BootInstant,
-        into actions: inout [DHTAction]
+        _ message: KRPCMessage, answering query: PendingQuery, _ context: inout DHTContext
     ) {
-        if !query.wasRetransmitted { roundTrip.add(now - query.sentAt) }
-        if query.isGet { storageSupport.answered(query.address, at: now) }
-        upkeep.lastResponseAt = now
+        if !query.wasRetransmitted { roundTrip.add(context.now.boot - query.sentAt) }
+        if query.isGet { storageSupport.answered(query.address, at: context.now.boot) }
+        maintenance.lastResponseAt = context.now.boot
         pacer.recordResponse(from: query.address)
-        if let observed = message.observed { count(observed, of: query, at: now, into: &actions) }
-        if !isOnline { actions.append(.online) }
-        upkeep.unansweredQueries = 0
+        if let observed = message.observed { count(observed, of: query, &context) }
+        if !isOnline { context.act(.online) }
+        maintenance.unansweredQueries = 0
     }
 
     private mutating func count(
-        _ observed: SocketAddress, of query: PendingQuery, at now: BootInstant,
-        into actions: inout [DHTAction]
+        _ observed: SocketAddress, of query: PendingQuery, _ context: inout DHTContext
     ) {
         votes.add(observed, by: query.address)
         let family = query.address.family
@@ -90,27 +86,26 @@ extension DHTNode {
         if observed.ip != address.ip || observed != address && !isRandom,
             query.purpose.operation.flatMap({ operations[$0]?.lookup.isPoll }) == true
         {
-            refreshExternalAddress(at: now)
+            refreshExternalAddress(at: context.now.boot)
         }
         guard address != former || isRandom != hasRandomPorts else { return }
         externalAddress[family] = address
         hasRandomPorts = isRandom
-        actions.append(.observed(address))
-        updateReachability(at: now)
+        context.act(.observed(address))
+        updateReachability(at: context.now.boot)
     }
 
     private mutating func receiveResponse(
-        _ response: KRPCResponse, to query: PendingQuery, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ response: KRPCResponse, to query: PendingQuery, _ context: inout DHTContext
     ) {
         let contact = NodeContact(id: response.sender, address: query.address)
         let family = query.address.family
         // Bootstrap routers of the public DHT stay out of the routing table.
         if !routers.contains(query.address) {
             let isNew = tables[family]?.contains(query.address) == false
-            let stays = tables[family]?.answered(contact, at: now) ?? false
+            let stays = tables[family]?.answered(contact, at: context.now.boot) ?? false
             if isNew, stays, tables[family]?.contains(query.address) == true {
-                actions.append(.met(contact))
+                context.act(.met(contact))
             }
         }
         switch query.purpose {
@@ -118,14 +113,14 @@ extension DHTNode {
             let former = operations[operation]?.lookup.best
             operations[operation]?.lookup.answered(response, from: query.address)
             if let item = operations[operation]?.lookup.best, item != former {
-                actions.append(.earlyResult(operation, item))
+                context.act(.earlyResult(operation, item))
             }
-            advance(operation, at: now, random: &random, into: &actions)
+            advance(operation, &context)
         case .store(let operation):
-            wrote(operation, .stored, into: &actions)
+            wrote(operation, .stored, &context)
         case .doubt:
-            storageSupport.recordIgnoredGet(of: query.address, at: now)
-        case .upkeep:
+            storageSupport.recordIgnoredGet(of: query.address, at: context.now.boot)
+        case .maintenance:
             break
         }
     }
@@ -134,38 +129,38 @@ extension DHTNode {
 
     private mutating func receiveQuery(
         _ query: KRPCQuery, _ message: KRPCMessage, from source: SocketAddress, replyLimit: Int?,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ context: inout DHTContext
     ) {
+        let now = context.now.boot
         reachability.asked(by: source.ip, at: now)
         guard reachability.serves else {
-            actions.append(.dropped(.readOnly))
+            context.act(.dropped(.readOnly))
             return
         }
         guard limiter.admitsQuery(from: source.ip, at: now) else {
-            actions.append(.dropped(.rateLimited))
+            context.act(.dropped(.rateLimited))
             return
         }
-        actions.append(.queried)
+        context.act(.queried)
         let body: KRPCMessage.Body
         do throws(KRPCFailure) {
-            body = .response(try answer(query, from: source, at: now, random: &random))
+            body = .response(try answer(query, from: source, at: now, random: &context.random))
         } catch {
             body = .failure(error)
         }
         let answer = KRPCMessage(
             transaction: message.transaction, body: body, version: DHTConfiguration.version,
             observed: source)
-        reply(answer, to: source, limit: replyLimit, at: now, into: &actions)
+        reply(answer, to: source, limit: replyLimit, &context)
         let contact = NodeContact(id: query.sender, address: source)
         if !message.isReadOnly, tables[source.family]?.recordUnverified(contact, at: now) == true {
-            verify(source, at: now, random: &random, into: &actions)
+            verify(source, &context)
         }
     }
 
     /// Sends a response, dropping nodes, then peers, then the value until it fits the size limit.
     private mutating func reply(
-        _ message: KRPCMessage, to target: SocketAddress, limit: Int?, at now: BootInstant,
-        into actions: inout [DHTAction]
+        _ message: KRPCMessage, to target: SocketAddress, limit: Int?, _ context: inout DHTContext
     ) {
         var message = message
         var datagram = message.encoded
@@ -184,11 +179,11 @@ extension DHTNode {
             message.body = .response(response)
             datagram = message.encoded
         }
-        guard limiter.admitsReply(of: datagram.count, at: now) else {
-            actions.append(.dropped(.rateLimited))
+        guard limiter.admitsReply(of: datagram.count, at: context.now.boot) else {
+            context.act(.dropped(.rateLimited))
             return
         }
-        actions.append(.send(datagram, to: target, atLeast: 0))
+        context.act(.send(datagram, to: target, atLeast: 0))
     }
 
     /// The maximum size of a sent datagram (BEP 32).

@@ -4,9 +4,9 @@ import NetAddress
 /// A Mainline DHT node as a value type (BEP 5, 32, 42, 43, 44).
 ///
 /// 1. ``addBootstrap(_:at:)`` adds addresses, and a self-lookup fills the routing tables.
-/// 2. ``findPeers(of:announcing:at:random:into:)`` and ``get(_:salt:at:random:into:)`` look up a
-///    target, and ``put(_:after:at:random:into:)`` writes to the closest nodes found.
-/// 3. ``receive(_:from:room:at:random:into:)`` handles responses and incoming queries.
+/// 2. ``findPeers(of:announcing:_:)`` and ``get(_:salt:_:)`` look up a
+///    target, and ``put(_:after:_:)`` writes to the closest nodes found.
+/// 3. ``receive(_:from:room:_:)`` handles responses and incoming queries.
 package struct DHTNode: Sendable {
     package let configuration: DHTConfiguration
     var tables: [IPFamily: RoutingTable] = [:]
@@ -37,7 +37,7 @@ package struct DHTNode: Sendable {
     var bootstrap: [SocketAddress] = []
     /// The well-known routers among `bootstrap`.
     var routers: Set<SocketAddress> = []
-    var upkeep: DHTMaintenance
+    var maintenance: DHTMaintenance
 
     var rules: DHTRules { configuration.rules }
 
@@ -62,7 +62,7 @@ package struct DHTNode: Sendable {
         limiter = QueryLimiter(rules: rules)
         pacer = QueryPacer(rules: rules)
         reachability = InboundReachability(rules: rules, at: now)
-        upkeep = DHTMaintenance(at: now)
+        maintenance = DHTMaintenance(at: now)
     }
 
     // MARK: - Contacts and addresses
@@ -83,8 +83,8 @@ package struct DHTNode: Sendable {
             isNew = true
         }
         if isNew, nodeCount < RoutingTable.bucketSize {
-            upkeep.attempts = 0
-            upkeep.selfLookupAt = min(upkeep.selfLookupAt, now)
+            maintenance.attempts = 0
+            maintenance.selfLookupAt = min(maintenance.selfLookupAt, now)
         }
     }
 
@@ -144,7 +144,7 @@ package struct DHTNode: Sendable {
     }
 
     /// Whether DHT nodes respond.
-    package var isOnline: Bool { upkeep.unansweredQueries < DHTMaintenance.outageQueries }
+    package var isOnline: Bool { maintenance.unansweredQueries < DHTMaintenance.outageQueries }
 
     package var status: DHTStatus {
         DHTStatus(
@@ -160,12 +160,13 @@ package struct DHTNode: Sendable {
     @discardableResult
     mutating func ask(
         _ method: KRPCQuery.Method, _ address: SocketAddress, for purpose: PendingQuery.Purpose,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
+        _ context: inout DHTContext
     ) -> Bool {
+        let now = context.now.boot
         guard pending.count < Self.pendingLimit, !pacer.isResting(address, at: now),
             let table = tables[address.family]
         else { return false }
-        var transaction = UInt32(truncatingIfNeeded: random.next())
+        var transaction = UInt32(truncatingIfNeeded: context.random.next())
         while pending[transaction] != nil { transaction &+= 1 }
         var writer = ByteWriter(capacity: 4)
         writer.write(transaction)
@@ -192,20 +193,19 @@ package struct DHTNode: Sendable {
         if rules.pacesQueries { budget.recordContact(with: address, at: now) }
         reachability.contacted(address.ip, at: now)
         tables[address.family]?.asked(address, at: now)
-        if !query.isQueued { actions.append(query.transmission) }
+        if !query.isQueued { context.act(query.transmission) }
         return true
     }
 
-    /// When to call ``timeout(at:random:into:)`` next.
-    package var deadline: BootInstant? { earlier(upkeep.deadline, earlier(dueAt, resumeAt)) }
+    /// When to call ``timeout(_:)`` next.
+    package var deadline: BootInstant? { earlier(maintenance.deadline, earlier(dueAt, resumeAt)) }
 
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
-    ) {
+    package mutating func timeout(_ context: inout DHTContext) {
+        let now = context.now.boot
         if let dueAt, dueAt <= now {
             let overdue = pending.compactMap { $0.value.next <= now ? $0.key : nil }
             for transaction in overdue.sorted() {
-                self.overdue(transaction, at: now, random: &random, into: &actions)
+                self.overdue(transaction, &context)
             }
             let expired = operations.compactMap { operation, running in
                 running.expiresAt.map { $0 <= now } ?? false ? operation : nil
@@ -213,8 +213,8 @@ package struct DHTNode: Sendable {
             for operation in expired { operations[operation] = nil }
             findDue()
         }
-        if let due = resumeAt, due <= now { resume(at: now, random: &random, into: &actions) }
-        runMaintenance(at: now, random: &random, into: &actions)
+        if let due = resumeAt, due <= now { resume(&context) }
+        runMaintenance(&context)
     }
 
     mutating func keepResult(of operation: DHTOperation, until end: BootInstant) {
@@ -230,14 +230,12 @@ package struct DHTNode: Sendable {
 
     /// Handles a query timeout. The first retransmits and frees a concurrency slot of the lookup,
     /// the second lets the lookup proceed without the node, and the third drops the query.
-    private mutating func overdue(
-        _ transaction: UInt32, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    private mutating func overdue(_ transaction: UInt32, _ context: inout DHTContext) {
+        let now = context.now.boot
         guard var query = pending[transaction] else { return }
         if query.isQueued {
             pending[transaction]?.isQueued = false
-            return actions.append(query.transmission)
+            return context.act(query.transmission)
         }
         if query.again != nil, now < query.deadline {
             let isFirst = !query.wasRetransmitted
@@ -248,69 +246,58 @@ package struct DHTNode: Sendable {
             if query.again != nil,
                 pacer.admitsRetransmission(to: query.address.ip, query.priority, at: now)
             {
-                actions.append(query.transmission)
+                context.act(query.transmission)
             }
             if case .walk(let operation) = query.purpose {
                 operations[operation]?.lookup.mark(query.address, isFirst ? .slow : .failed)
-                advance(operation, at: now, random: &random, into: &actions)
+                advance(operation, &context)
             }
             return
         }
         pending[transaction] = nil
-        if query.sentAt > upkeep.lastResponseAt {
-            upkeep.unansweredQueries += 1
+        if query.sentAt > maintenance.lastResponseAt {
+            maintenance.unansweredQueries += 1
         } else {
             pacer.recordTimeout(of: query.address, sentAt: query.sentAt, at: now)
         }
         if query.isGet {
-            doubt(query.address, at: now, random: &random, into: &actions)
+            doubt(query.address, &context)
         } else if let spare = tables[query.address.family]?.failed(query.address) {
-            verify(spare.address, at: now, random: &random, into: &actions)
+            verify(spare.address, &context)
         }
-        failed(query, isConflict: false, at: now, random: &random, into: &actions)
+        failed(query, isConflict: false, &context)
     }
 
     /// Reports a query that timed out or got an error to its lookup or write.
-    mutating func failed(
-        _ query: PendingQuery, isConflict: Bool, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    mutating func failed(_ query: PendingQuery, isConflict: Bool, _ context: inout DHTContext) {
         switch query.purpose {
         case .walk(let operation):
             operations[operation]?.lookup.mark(query.address, .failed)
-            advance(operation, at: now, random: &random, into: &actions)
+            advance(operation, &context)
         case .store(let operation):
-            wrote(operation, isConflict ? .conflict : .failed, into: &actions)
-        case .upkeep, .doubt:
+            wrote(operation, isConflict ? .conflict : .failed, &context)
+        case .maintenance, .doubt:
             break
         }
     }
 
     /// Sends `find_node` to a node that did not respond to `get`, because good nodes without BEP 44
     /// may ignore `get`. The responses are similar in size, so a rate limit affects both alike.
-    private mutating func doubt(
-        _ address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    private mutating func doubt(_ address: SocketAddress, _ context: inout DHTContext) {
         guard let ownID = tables[address.family]?.ownID,
             !pending.values.contains(where: { $0.address == address && $0.purpose == .doubt })
         else { return }
-        ask(
-            .findNode(target: ownID), address, for: .doubt, at: now, random: &random, into: &actions
-        )
+        ask(.findNode(target: ownID), address, for: .doubt, &context)
     }
 
     /// Pings a node that could be added to a routing table.
-    mutating func verify(
-        _ address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
+    mutating func verify(_ address: SocketAddress, _ context: inout DHTContext) {
         guard !pending.values.contains(where: { $0.address == address }),
             verifications.spend(
-                at: now, interval: .seconds(1) / rules.verificationRate,
+                at: context.now.boot, interval: .seconds(1) / rules.verificationRate,
                 burst: 5 * rules.verificationRate)
         else { return }
-        ask(.ping, address, for: .upkeep, at: now, random: &random, into: &actions)
+        ask(.ping, address, for: .maintenance, &context)
     }
 }
 
@@ -332,14 +319,14 @@ struct PendingQuery: Sendable {
     enum Purpose: Hashable, Sendable {
         case walk(DHTOperation)
         case store(DHTOperation)
-        case upkeep
+        case maintenance
         /// A `find_node` that checks a node that did not respond to `get`.
         case doubt
 
         var operation: DHTOperation? {
             switch self {
             case .walk(let operation), .store(let operation): operation
-            case .upkeep, .doubt: nil
+            case .maintenance, .doubt: nil
             }
         }
     }
@@ -351,7 +338,7 @@ struct PendingQuery: Sendable {
     var next: BootInstant { isQueued ? sentAt : again.map { min($0, deadline) } ?? deadline }
     var transmission: DHTAction { .send(datagram, to: address, atLeast: responseBudget) }
     /// Maintenance queries are periodic, so they need no retransmission.
-    var isRetransmittable: Bool { purpose != .upkeep && purpose != .doubt }
+    var isRetransmittable: Bool { purpose != .maintenance && purpose != .doubt }
 }
 
 /// Estimates the RTT, so that a lookup can query another node early without giving up on a slow

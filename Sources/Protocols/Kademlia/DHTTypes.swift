@@ -66,6 +66,8 @@ package enum DHTAction: Sendable {
     }
 }
 
+package typealias DHTContext = CoreContext<Now, DHTAction>
+
 package enum DHTDropReason: String, Sendable, CaseIterable {
     case malformed, unexpected, rateLimited, readOnly
     /// A rendezvous slot held a value that no member wrote.

@@ -94,10 +94,9 @@ package struct Rendezvous: Sendable {
 
     // MARK: - Timers
 
-    package mutating func timeout(
-        at now: Now, random: inout SeededGenerator, into actions: inout [RendezvousAction]
-    ) {
-        if schedule.beginRoundIfDue(at: now.boot, random: &random) { beginRound(at: now) }
+    package mutating func timeout(_ context: inout RendezvousContext) {
+        let now = context.now
+        if schedule.beginRoundIfDue(at: now.boot, random: &context.random) { beginRound(at: now) }
         // Lookups get the budget in this order, and the current hour has the most records.
         let current = RendezvousSlot.epochs(at: now.wall).first
         let sorted = slots.keys.sorted()
@@ -111,7 +110,7 @@ package struct Rendezvous: Sendable {
             if slotState.readAt <= now.boot {
                 slotState.busyUntil = now.boot + Self.writeTimeout
                 slotState.readAt = .distantFuture
-                actions.append(
+                context.act(
                     .lookUp(slot, key: slotState.keys.signer.publicKey, salt: slotState.keys.salt))
             }
             slots[slot] = slotState
@@ -149,8 +148,8 @@ package struct Rendezvous: Sendable {
     ///   - item: the value found, verified with the slot's key.
     ///   - storers: the number of nodes that would accept a write.
     package mutating func read(
-        _ slot: RendezvousSlot, item: MutableItem?, storageNodes: Int, at now: Now,
-        random: inout SeededGenerator, into actions: inout [RendezvousAction]
+        _ slot: RendezvousSlot, item: MutableItem?, storageNodes: Int,
+        _ context: inout RendezvousContext
     ) {
         // A lookup that has waited for the budget can finish after it counts as lost.
         guard var slotState = slots[slot] else { return }
@@ -158,32 +157,30 @@ package struct Rendezvous: Sendable {
         var records: [RendezvousRecord] = []
         if let item {
             slotState.lastSequence = max(slotState.lastSequence, item.sequence)
-            if let read = freshRecords(item, slot, slotState, at: now) {
+            if let read = freshRecords(item, slot, slotState, at: context.now) {
                 records = read
             } else {
-                actions.append(.dropped)
+                context.act(.dropped)
             }
         }
         slots[slot] = slotState
         let others = records.filter { $0.tag != ownTag }
-        if !others.isEmpty { actions.append(.found(others)) }
+        if !others.isEmpty { context.act(.found(others)) }
         guard publishes(in: slot),
-            RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storageNodes > 0,
+            RendezvousSlot.epochs(at: context.now.wall).contains(slot.epoch), storageNodes > 0,
             !endpoints.isEmpty
         else { return }
-        write(
-            slot, own: records.first { $0.tag == ownTag }, others: others, at: now,
-            random: &random, into: &actions)
+        write(slot, own: records.first { $0.tag == ownTag }, others: others, &context)
     }
 
     /// Handles an early result of a running lookup. `item` is verified with the slot's key.
     package func earlyResult(
-        _ slot: RendezvousSlot, item: MutableItem, at now: Now,
-        into actions: inout [RendezvousAction]
+        _ slot: RendezvousSlot, item: MutableItem, _ context: inout RendezvousContext
     ) {
         guard let slotState = slots[slot] else { return }
-        let others = freshRecords(item, slot, slotState, at: now)?.filter { $0.tag != ownTag } ?? []
-        if !others.isEmpty { actions.append(.found(others)) }
+        let others =
+            freshRecords(item, slot, slotState, at: context.now)?.filter { $0.tag != ownTag } ?? []
+        if !others.isEmpty { context.act(.found(others)) }
     }
 
     /// Returns the unexpired records, or `nil` if no member wrote the item.
@@ -196,9 +193,10 @@ package struct Rendezvous: Sendable {
     }
 
     private mutating func write(
-        _ slot: RendezvousSlot, own: RendezvousRecord?, others: [RendezvousRecord], at now: Now,
-        random: inout SeededGenerator, into actions: inout [RendezvousAction]
+        _ slot: RendezvousSlot, own: RendezvousRecord?, others: [RendezvousRecord],
+        _ context: inout RendezvousContext
     ) {
+        let now = context.now
         guard var slotState = slots[slot] else { return }
         let time = UInt32(clamping: now.wall.seconds)
         if let own, own.endpoints == endpoints, own.time <= time, time - own.time < Self.renewal {
@@ -209,7 +207,7 @@ package struct Rendezvous: Sendable {
         }
         // A busy slot works without this node's record, so skip half of the writes.
         let writers = others.count { $0.time <= time && time - $0.time < Self.renewal }
-        if own == nil, writers >= 4, random.next(upperBound: UInt64(2)) == 0 { return }
+        if own == nil, writers >= 4, context.random.next(upperBound: UInt64(2)) == 0 { return }
         let newest = others.sorted { ($0.time, $0.tag) > ($1.time, $1.tag) }
         let record = RendezvousRecord(tag: ownTag, time: time, endpoints: endpoints)
         let milliseconds = now.wall.seconds * 1_000 + Int64(now.wall.nanoseconds / 1_000_000)
@@ -219,8 +217,8 @@ package struct Rendezvous: Sendable {
         slotState.busyUntil = now.boot + Self.writeTimeout
         slots[slot] = slotState
         let content = RendezvousContent.seal(
-            [record] + newest, slot: slot, keys: slotState.keys, random: &random)
-        actions.append(
+            [record] + newest, slot: slot, keys: slotState.keys, random: &context.random)
+        context.act(
             .write(
                 slot,
                 MutableItem(
@@ -265,3 +263,5 @@ package enum RendezvousAction: Sendable {
     /// A slot held a value that no member wrote.
     case dropped
 }
+
+package typealias RendezvousContext = CoreContext<Now, RendezvousAction>

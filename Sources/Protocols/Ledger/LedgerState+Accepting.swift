@@ -12,40 +12,35 @@ enum AcceptResult: Hashable {
 extension LedgerState {
     /// Validates an entry, cheapest checks first, and stores it. State changes only if the result
     /// is `.accepted`.
-    mutating func accept(
-        _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) -> AcceptResult {
+    mutating func accept(_ entry: LedgerEntry, _ context: inout LedgerContext) -> AcceptResult {
         let stored = StoredEntry(entry)
         if let current = held(entry.id), !stored.supersedes(current) { return .stale }
         let writes = owners[entry.owner]?.writes ?? RateLimit()
         guard
             writes.allows(
-                at: now, interval: LedgerLimits.writeInterval, burst: LedgerLimits.writeBurst)
+                at: context.now, interval: LedgerLimits.writeInterval,
+                burst: LedgerLimits.writeBurst)
         else { return .rejected(.rate) }
         if let reason = objection(to: stored) { return .rejected(reason) }
         if entry.owner == local {
-            return acceptOwn(stored, at: now, random: &random, into: &actions)
+            return acceptOwn(stored, &context)
         }
         let surplus = surplus(with: stored)
         guard !surplus.contains(where: { $0.hash == stored.hash }) else {
             return .rejected(.ownerFull)
         }
-        apply(stored, evicting: surplus, at: now, into: &actions)
-        owners[entry.owner]?.writes.charge(at: now, interval: LedgerLimits.writeInterval)
+        apply(stored, evicting: surplus, at: context.now, into: &context.actions)
+        owners[entry.owner]?.writes.charge(at: context.now, interval: LedgerLimits.writeInterval)
         return .accepted
     }
 
     /// Stores the valid ones among other owners' entries from a backup. Peers learn of them by
     /// comparing digests.
-    package mutating func merge(
-        _ entries: [LedgerEntry], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) {
+    package mutating func merge(_ entries: [LedgerEntry], _ context: inout LedgerContext) {
         for entry in entries where entry.owner != local {
-            _ = restore(entry, at: now, into: &actions)
+            _ = restore(entry, at: context.now, into: &context.actions)
         }
-        scheduleDigests(except: local, at: now, random: &random)
+        scheduleDigests(except: local, at: context.now, random: &context.random)
     }
 
     /// Loads an entry from disk, without rate limiting or gossip.
@@ -93,10 +88,9 @@ extension LedgerState {
     /// Handles a newer entry that this node wrote in a previous run, and advances the counter past
     /// it. If this run wrote the same key, that value is rewritten with a higher version. Otherwise
     /// the entry is adopted.
-    private mutating func acceptOwn(
-        _ stored: StoredEntry, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) -> AcceptResult {
+    private mutating func acceptOwn(_ stored: StoredEntry, _ context: inout LedgerContext)
+        -> AcceptResult
+    {
         let entry = stored.entry
         var wanted: [UInt8]??
         if writtenThisRun.contains(entry.id) {
@@ -110,16 +104,16 @@ extension LedgerState {
         }
         counter = max(counter, entry.version)
         // Rate-limit this, or a clone of this machine would cause an endless write loop.
-        owners[local]?.writes.charge(at: now, interval: LedgerLimits.writeInterval)
+        owners[local]?.writes.charge(at: context.now, interval: LedgerLimits.writeInterval)
         if let wanted {
             do throws(LedgerWriteError) {
-                try write(entry.id, value: wanted, at: now, random: &random, into: &actions)
+                try write(entry.id, value: wanted, &context)
                 return .accepted
             } catch {
                 return .stale
             }
         }
-        apply(stored, evicting: surplus, at: now, into: &actions)
+        apply(stored, evicting: surplus, at: context.now, into: &context.actions)
         return .accepted
     }
 
@@ -203,13 +197,13 @@ extension LedgerState {
     /// - Parameter recheck: a cheaper form of `verifier` for certificates that were verified before.
     package mutating func reverify(
         with verifier: @escaping @Sendable ([UInt8]) -> NodeID?,
-        recheck: (([UInt8]) -> NodeID?)? = nil, into actions: inout [LedgerAction]
+        recheck: (([UInt8]) -> NodeID?)? = nil, _ context: inout LedgerContext
     ) {
         let recheck = recheck ?? verifier
         configuration.certificateVerifier = verifier
         for owner in order where owner != configuration.root {
             guard certificate(of: owner).flatMap(recheck) != owner else { continue }
-            forget(owner, into: &actions)
+            forget(owner, into: &context.actions)
         }
     }
 

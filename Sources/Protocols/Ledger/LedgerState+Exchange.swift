@@ -21,18 +21,17 @@ struct LedgerPeer: Sendable {
 
 extension LedgerState {
     /// Handles a new tunnel to `node`. Both sides send a digest as soon as they may.
-    package mutating func peerConnected(
-        _ node: NodeID, at now: BootInstant,
-        random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) {
+    package mutating func peerConnected(_ node: NodeID, _ context: inout LedgerContext) {
         guard node != local, peers[node] != nil || peers.count < LedgerLimits.peers else { return }
         peers[node] = LedgerPeer()
         if nextAntiEntropy == nil {
-            nextAntiEntropy = now + random.duration(in: .seconds(5)...LedgerTiming.antiEntropy)
+            nextAntiEntropy =
+                context.now + context.random.duration(in: .seconds(5)...LedgerTiming.antiEntropy)
         }
-        guard digestsResumeAt <= now else { return scheduleSync(with: node, to: now) }
-        sendDigest(to: node, at: now, into: &actions)
+        guard digestsResumeAt <= context.now else {
+            return scheduleSync(with: node, to: context.now)
+        }
+        sendDigest(to: node, &context)
     }
 
     /// Whether both ledgers have been equal at some time since `node` connected.
@@ -50,15 +49,15 @@ extension LedgerState {
 
     /// A ledger message from an authenticated, connected node.
     package mutating func receive(
-        _ bytes: [UInt8], from sender: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LedgerAction]
+        _ bytes: [UInt8], from sender: NodeID, _ context: inout LedgerContext
     ) {
-        guard peers[sender] != nil else { return actions.append(.dropped(.stranger)) }
+        let now = context.now
+        guard peers[sender] != nil else { return context.act(.dropped(.stranger)) }
         let message: LedgerMessage
         do {
             message = try LedgerMessage(decoding: bytes)
         } catch {
-            return actions.append(.dropped(.malformed(error)))
+            return context.act(.dropped(.malformed(error)))
         }
         if message.expectsResponse, !canRespond(sender, at: now) {
             // Computing a response is also work. The next digest resumes the sync.
@@ -67,34 +66,32 @@ extension LedgerState {
         switch message {
         case .digest(let root, let items):
             recordResponse(from: sender, at: now)
-            compare(root: root, items: items, with: sender, at: now, into: &actions)
+            compare(root: root, items: items, with: sender, &context)
         case .same(let root):
             recordResponse(from: sender, at: now)
             agreed(on: root, with: sender)
         case .wantOwners(let handles):
             let owners = Set(handles).sorted().flatMap { ownersSharing($0) }
-            answer(pack(entriesOf: owners), to: sender, at: now, into: &actions)
+            answer(pack(entriesOf: owners), to: sender, &context)
         case .haveOwners(let handles):
             recordResponse(from: sender, at: now)
-            request(owners: handles, from: sender, at: now, into: &actions)
+            request(owners: handles, from: sender, &context)
         case .summary(let owner, let hashes):
-            compare(hashes, of: owner, with: sender, at: now, into: &actions)
+            compare(hashes, of: owner, with: sender, &context)
         case .wantEntries(let owner, let hashes):
             let wanted = Set(hashes)
             let entries = ranked(owner).filter { wanted.contains($0.hash.prefix64) }
-            answer(pack(entries, isRumor: false), to: sender, at: now, into: &actions)
+            answer(pack(entries, isRumor: false), to: sender, &context)
         case .rumor(let entries):
-            take(entries, isRumor: true, from: sender, at: now, random: &random, into: &actions)
+            take(entries, isRumor: true, from: sender, &context)
         case .answer(let entries):
-            take(entries, isRumor: false, from: sender, at: now, random: &random, into: &actions)
+            take(entries, isRumor: false, from: sender, &context)
         case .offer(let offered, let isRumor):
-            beginPulls(offered, isRumor: isRumor, from: sender, at: now, into: &actions)
+            beginPulls(offered, isRumor: isRumor, from: sender, &context)
         case .pull(let owner, let hash, let chunks):
-            sendChunks(chunks, of: hash, owner: owner, to: sender, at: now, into: &actions)
+            sendChunks(chunks, of: hash, owner: owner, to: sender, &context)
         case .chunk(let hash, let index, let bytes):
-            takeChunk(
-                bytes, index: Int(index), of: hash, from: sender, at: now, random: &random,
-                into: &actions)
+            takeChunk(bytes, index: Int(index), of: hash, from: sender, &context)
         case .forgotten(let gone):
             forgottenByPeers = gone.filter { owners[$0] != nil }
         }
@@ -104,22 +101,21 @@ extension LedgerState {
     /// because few nodes connect to a newcomer directly. Other entries spread through a later
     /// digest.
     mutating func take(
-        _ entries: [LedgerEntry], isRumor: Bool, from sender: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LedgerAction]
+        _ entries: [LedgerEntry], isRumor: Bool, from sender: NodeID, _ context: inout LedgerContext
     ) {
         var acceptedAny = false
         var needsDigests = !isRumor
         for entry in entries {
-            switch accept(entry, at: now, random: &random, into: &actions) {
+            switch accept(entry, &context) {
             case .stale: break
-            case .rejected(let reason): actions.append(.dropped(reason))
+            case .rejected(let reason): context.act(.dropped(reason))
             case .accepted:
                 acceptedAny = true
                 guard let stored = held(entry.id) else { continue }
                 // A certificate is sent along with its owner's other entries.
                 guard isRumor || entry.owner == sender && !entry.id.isCertificate else { continue }
-                if pacing.spendRumor(owners: order.count, at: now) {
-                    pushRumor(stored, except: sender, at: now, random: &random, into: &actions)
+                if pacing.spendRumor(owners: order.count, at: context.now) {
+                    pushRumor(stored, except: sender, &context)
                 } else {
                     needsDigests = true
                 }
@@ -127,10 +123,12 @@ extension LedgerState {
         }
         // An entry is larger than its owner's ID, so the list fits in one message.
         let gone = entries.filter(rejectsAsForgotten).map(\.owner)
-        if !gone.isEmpty { reply(.forgotten(gone), to: sender, at: now, into: &actions) }
+        if !gone.isEmpty { reply(.forgotten(gone), to: sender, &context) }
         guard acceptedAny else { return }
         peers[sender]?.pause = LedgerTiming.firstRetry
-        if needsDigests { scheduleDigests(except: sender, at: now, random: &random) }
+        if needsDigests {
+            scheduleDigests(except: sender, at: context.now, random: &context.random)
+        }
     }
 
     private mutating func recordResponse(from node: NodeID, at now: BootInstant) {
@@ -149,7 +147,7 @@ extension LedgerState {
 // MARK: - Time
 
 extension LedgerState {
-    /// When to call ``timeout(at:random:into:)`` next.
+    /// When to call ``timeout(_:)`` next.
     package var deadline: BootInstant? {
         let nextSync = peers.values.reduce(nil) { earlier($0, $1.syncAt) }
         var next = earlier(nextAntiEntropy, nextSync.map { max($0, digestsResumeAt) })
@@ -159,19 +157,17 @@ extension LedgerState {
     }
 
     /// Runs all due timers. Calling it early or often is harmless.
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
-    ) {
-        retryPulls(at: now, into: &actions)
-        sendDueOffers(at: now, random: &random, into: &actions)
-        if let due = nextAntiEntropy, due <= now {
-            runAntiEntropy(at: now, random: &random, into: &actions)
+    package mutating func timeout(_ context: inout LedgerContext) {
+        retryPulls(&context)
+        sendDueOffers(&context)
+        if let due = nextAntiEntropy, due <= context.now {
+            runAntiEntropy(&context)
         }
         let waiting = peers.compactMap { node, peer in
-            peer.syncAt.flatMap { $0 <= now ? ($0, node) : nil }
+            peer.syncAt.flatMap { $0 <= context.now ? ($0, node) : nil }
         }
-        for (_, node) in waiting.sorted(by: <) where digestsResumeAt <= now {
-            sendDigest(to: node, at: now, into: &actions)
+        for (_, node) in waiting.sorted(by: <) where digestsResumeAt <= context.now {
+            sendDigest(to: node, &context)
         }
     }
 
@@ -179,26 +175,24 @@ extension LedgerState {
 
     /// Compares with a random peer. An idle ledger sends only its root hash, and follows up with a
     /// digest unless the peer confirms it.
-    private mutating func runAntiEntropy(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
-    ) {
+    private mutating func runAntiEntropy(_ context: inout LedgerContext) {
+        let now = context.now
         let isIdle = now - lastChange > LedgerTiming.idleAfter
         let range = LedgerTiming.idleAntiEntropy
         let idlePause = min(max((now - lastChange) / 2, range.lowerBound), range.upperBound)
         nextAntiEntropy = now + (isIdle ? idlePause : LedgerTiming.antiEntropy)
-        guard let node = peers.keys.sorted().randomElement(using: &random) else { return }
+        guard let node = peers.keys.sorted().randomElement(using: &context.random) else { return }
         peers[node]?.unanswered = 0
         peers[node]?.syncAt = isIdle ? now + LedgerTiming.firstRetry : now
         guard isIdle else { return }
-        actions.append(
+        context.act(
             .send(to: node, LedgerMessage.digest(root: currentRoot(), items: []).encode()))
     }
 
     /// Sends a digest and schedules the next with exponential backoff. A matching root hash cancels
     /// it.
-    mutating func sendDigest(
-        to node: NodeID, at now: BootInstant, into actions: inout [LedgerAction]
-    ) {
+    mutating func sendDigest(to node: NodeID, _ context: inout LedgerContext) {
+        let now = context.now
         guard var peer = peers[node] else { return }
         pacing.countDigest(owners: order.count, at: now)
         peer.askedAt = now
@@ -213,7 +207,7 @@ extension LedgerState {
         peers[node] = peer
         if cachedDigest.root != cachedRoot { cachedDigest = (cachedRoot, describe(0...UInt64.max)) }
         let items = cachedDigest.items
-        actions.append(.send(to: node, LedgerMessage.digest(root: root, items: items).encode()))
+        context.act(.send(to: node, LedgerMessage.digest(root: root, items: items).encode()))
     }
 
     private mutating func agreed(on root: UInt64, with node: NodeID) {
@@ -237,16 +231,15 @@ extension LedgerState {
     /// Responds to a digest with `same` if the ledgers match. Otherwise splits, lists or reconciles
     /// each interval that differs.
     private mutating func compare(
-        root: UInt64, items: [DigestItem], with sender: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        root: UInt64, items: [DigestItem], with sender: NodeID, _ context: inout LedgerContext
     ) {
         let own = currentRoot()
         guard root != own else {
             agreed(on: root, with: sender)
-            return actions.append(.send(to: sender, LedgerMessage.same(root: own).encode()))
+            return context.act(.send(to: sender, LedgerMessage.same(root: own).encode()))
         }
         peers[sender]?.unanswered = 0
-        if let pause = peers[sender]?.pause { scheduleSync(with: sender, to: now + pause) }
+        if let pause = peers[sender]?.pause { scheduleSync(with: sender, to: context.now + pause) }
 
         var details: [DigestItem] = []
         var difference = Difference()
@@ -267,16 +260,16 @@ extension LedgerState {
             lowest = item.upperBound + 1
         }
 
-        sendDetails(details, root: own, to: sender, at: now, into: &actions)
+        sendDetails(details, root: own, to: sender, &context)
         for owner in difference.differing {
             let hashes = ranked(owner).map(\.hash.prefix64)
             let summary = LedgerMessage.summary(owner: owner, hashes: hashes)
-            guard reply(summary, to: sender, at: now, into: &actions) else { break }
+            guard reply(summary, to: sender, &context) else { break }
         }
-        if !hasOurListing(sender, root: own, at: now) {
-            request(owners: difference.lacking, from: sender, at: now, into: &actions)
+        if !hasOurListing(sender, root: own, at: context.now) {
+            request(owners: difference.lacking, from: sender, &context)
         }
-        provide(difference.surplus, to: sender, at: now, into: &actions)
+        provide(difference.surplus, to: sender, &context)
     }
 
     /// The difference between a peer's listing and the local owners. All arrays are sorted.
@@ -310,8 +303,7 @@ extension LedgerState {
     /// Responds to an owner's summary: sends the entries that the sender lacks and requests those
     /// missing here.
     private mutating func compare(
-        _ hashes: [UInt64], of owner: NodeID, with sender: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        _ hashes: [UInt64], of owner: NodeID, with sender: NodeID, _ context: inout LedgerContext
     ) {
         let theirs = Set(hashes)
         let own = ranked(owner)
@@ -319,10 +311,10 @@ extension LedgerState {
         let lacking = hashes.filter { !known.contains($0) }
         if !lacking.isEmpty {
             let request = LedgerMessage.wantEntries(owner: owner, hashes: lacking)
-            reply(request, to: sender, at: now, into: &actions)
+            reply(request, to: sender, &context)
         }
         let missed = own.filter { !theirs.contains($0.hash.prefix64) }
-        answer(pack(missed, isRumor: false), to: sender, at: now, into: &actions)
+        answer(pack(missed, isRumor: false), to: sender, &context)
     }
 
     /// Describes an interval as one listing, or, where it holds too many owners, as fingerprints
@@ -348,8 +340,7 @@ extension LedgerState {
     /// Sends items in as many messages as needed. Each starts with a skip over the intervals
     /// already sent.
     private mutating func sendDetails(
-        _ details: [DigestItem], root: UInt64, to node: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        _ details: [DigestItem], root: UInt64, to node: NodeID, _ context: inout LedgerContext
     ) {
         var batch: [DigestItem] = []
         var size = LedgerMessage.digestHeaderSize
@@ -357,7 +348,7 @@ extension LedgerState {
         for item in details {
             if size + item.encodedCount > LedgerLimits.messageBytes {
                 let message = LedgerMessage.digest(root: root, items: batch)
-                guard reply(message, to: node, at: now, into: &actions) else { return }
+                guard reply(message, to: node, &context) else { return }
                 batch = []
                 size = LedgerMessage.digestHeaderSize
                 if let covered {
@@ -370,7 +361,7 @@ extension LedgerState {
             covered = item.upperBound
         }
         guard batch.contains(where: { $0.content != .skip }) else { return }
-        reply(.digest(root: root, items: batch), to: node, at: now, into: &actions)
+        reply(.digest(root: root, items: batch), to: node, &context)
     }
 
     /// Whether `node` just received our complete listing and will provide the missing

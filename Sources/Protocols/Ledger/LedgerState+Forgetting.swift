@@ -30,7 +30,7 @@ extension LedgerState {
         reportedAlive.removeAll { $0 == owner }
     }
 
-    /// Marks an owner for the next ``eraseForgotten(into:)``.
+    /// Marks an owner for the next ``eraseForgotten(_:)``.
     package mutating func markForgotten(_ owner: NodeID, at now: BootInstant) {
         guard owner != local, let certificate = held(.certificate(of: owner)) else { return }
         if forgotten.count >= LedgerLimits.forgottenOwners,
@@ -41,8 +41,8 @@ extension LedgerState {
         forgotten[owner] = ForgottenOwner(certificateVersion: certificate.entry.version, since: now)
     }
 
-    package mutating func eraseForgotten(into actions: inout [LedgerAction]) {
-        for owner in order where isForgotten(owner) { forget(owner, into: &actions) }
+    package mutating func eraseForgotten(_ context: inout LedgerContext) {
+        for owner in order where isForgotten(owner) { forget(owner, into: &context.actions) }
     }
 
     /// Returns and clears the owners that peers have forgotten but this ledger still holds.
@@ -52,12 +52,9 @@ extension LedgerState {
     }
 
     /// Writes this node's certificate entry again, which ends the peers' marks.
-    package mutating func renewCertificate(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
-    ) {
+    package mutating func renewCertificate(_ context: inout LedgerContext) {
         guard let certificate = certificate(of: local) else { return }
-        _ = try? write(
-            .certificate(of: local), value: certificate, at: now, random: &random, into: &actions)
+        _ = try? write(.certificate(of: local), value: certificate, &context)
     }
 
     func rejectsAsForgotten(_ entry: LedgerEntry) -> Bool {

@@ -20,8 +20,7 @@ extension LedgerState {
     /// Pushes a new entry to a few peers and schedules offers to the rest. The owner's certificate
     /// is sent first, in case the peers lack it.
     mutating func pushRumor(
-        _ stored: StoredEntry, except sender: NodeID?, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LedgerAction]
+        _ stored: StoredEntry, except sender: NodeID?, _ context: inout LedgerContext
     ) {
         var entries = [stored]
         if !stored.entry.id.isCertificate,
@@ -31,34 +30,34 @@ extension LedgerState {
         }
         var excluded: Set<NodeID> = [stored.entry.owner]
         if let sender { excluded.insert(sender) }
-        let targets = randomPeers(LedgerLimits.rumorFanout, except: excluded, random: &random)
+        let targets = randomPeers(
+            LedgerLimits.rumorFanout, except: excluded, random: &context.random)
         let messages = pack(entries, isRumor: true)
         for target in targets {
-            for message in messages { actions.append(.send(to: target, message.encode())) }
+            for message in messages { context.act(.send(to: target, message.encode())) }
         }
         // Peers that connect later catch up through digests.
         guard !peers.isEmpty else { return }
         if pendingOffers.count == LedgerLimits.pendingOffers { pendingOffers.removeFirst() }
         // Randomized so that two peers rarely offer the same entry to each other.
-        let pause = random.duration(
+        let pause = context.random.duration(
             in: LedgerTiming.offerDelay...(LedgerTiming.offerDelay * 2))
         pendingOffers.append(
             PendingOffer(
-                id: stored.entry.id, hash: stored.hash, offerAt: now + pause, pause: pause,
+                id: stored.entry.id, hash: stored.hash, offerAt: context.now + pause, pause: pause,
                 knownBy: excluded))
     }
 
     /// Sends due offers to peers not known to have the entry.
-    mutating func sendDueOffers(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
-    ) {
+    mutating func sendDueOffers(_ context: inout LedgerContext) {
+        let now = context.now
         guard pendingOffers.contains(where: { $0.offerAt <= now }) else { return }
         if pacing.isCongested(at: now) {
             // Digests are already delivering more than rumors can.
             pendingOffers.removeAll { [local] in $0.id.owner != local }
-            scheduleDigests(except: local, at: now, random: &random)
+            scheduleDigests(except: local, at: now, random: &context.random)
         }
-        let targets = randomPeers(LedgerLimits.offerFanout, except: [], random: &random)
+        let targets = randomPeers(LedgerLimits.offerFanout, except: [], random: &context.random)
         var offers: [NodeID: [EntryReference]] = [:]
         for index in pendingOffers.indices where pendingOffers[index].offerAt <= now {
             pendingOffers[index].offersLeft -= 1
@@ -82,7 +81,7 @@ extension LedgerState {
                 let part = rest.prefix(LedgerMessage.offersPerMessage)
                 rest = rest.dropFirst(part.count)
                 let message = LedgerMessage.offer(Array(part), isRumor: true)
-                actions.append(.send(to: target, message.encode()))
+                context.act(.send(to: target, message.encode()))
             }
         }
     }
@@ -104,18 +103,17 @@ extension LedgerState {
     /// Accepts a locally submitted entry, such as one signed with the admin key, and gossips it.
     ///
     /// - Returns: The reason if the entry was rejected, in which case nothing changed.
-    package mutating func adopt(
-        _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) -> LedgerDropReason? {
+    package mutating func adopt(_ entry: LedgerEntry, _ context: inout LedgerContext)
+        -> LedgerDropReason?
+    {
         // Evicting an earlier revocation would readmit a machine.
         guard surplus(with: StoredEntry(entry)).isEmpty else { return .ownerFull }
-        switch accept(entry, at: now, random: &random, into: &actions) {
+        switch accept(entry, &context) {
         case .stale: return nil
         case .rejected(let reason): return reason
         case .accepted:
             if let stored = held(entry.id) {
-                pushRumor(stored, except: nil, at: now, random: &random, into: &actions)
+                pushRumor(stored, except: nil, &context)
             }
             return nil
         }

@@ -10,24 +10,21 @@ struct OwnerRequest: Sendable {
 /// from one of them. If they all pushed, it would receive every entry several times.
 extension LedgerState {
     /// Sends `peer` the owners that it lacks, or only their handles.
-    mutating func provide(
-        _ surplus: [NodeID], to peer: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
-    ) {
+    mutating func provide(_ surplus: [NodeID], to peer: NodeID, _ context: inout LedgerContext) {
         guard !surplus.isEmpty else { return }
         if order.count > LedgerLimits.smallLedgerOwners {
             let handles = surplus.prefix(LedgerMessage.wantedOwners).map(\.bytes.prefix64)
-            reply(.haveOwners(handles), to: peer, at: now, into: &actions)
+            reply(.haveOwners(handles), to: peer, &context)
         } else {
-            answer(pack(entriesOf: surplus), to: peer, at: now, into: &actions)
+            answer(pack(entriesOf: surplus), to: peer, &context)
         }
     }
 
     /// Requests the owners that are neither here nor on their way from another peer.
     mutating func request(
-        owners handles: [UInt64], from peer: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        owners handles: [UInt64], from peer: NodeID, _ context: inout LedgerContext
     ) {
+        let now = context.now
         guard !handles.isEmpty else { return }
         ownerRequests = ownerRequests.filter { handle, request in
             now - request.sentAt < LedgerTiming.longestRetry * 3 && ownersSharing(handle).isEmpty
@@ -40,7 +37,7 @@ extension LedgerState {
                 || earlier.attempts >= LedgerLimits.exclusiveRequests
         }
         let wanted = Array(missing.prefix(LedgerLimits.ownersPerRequest))
-        guard !wanted.isEmpty, reply(.wantOwners(wanted), to: peer, at: now, into: &actions) else {
+        guard !wanted.isEmpty, reply(.wantOwners(wanted), to: peer, &context) else {
             return
         }
         for handle in wanted where ownerRequests.count < LedgerLimits.ownerRequests {

@@ -21,24 +21,24 @@ struct Pull: Sendable {
 extension LedgerState {
     /// Requests all chunks of each offered entry that is missing locally.
     mutating func beginPulls(
-        _ offered: [EntryReference], isRumor: Bool, from sender: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        _ offered: [EntryReference], isRumor: Bool, from sender: NodeID,
+        _ context: inout LedgerContext
     ) {
         for entry in offered {
             noteHolder(sender, of: entry.hash)
             guard !holds(entry) else { continue }
             if pulls[entry.hash] != nil {
-                requestFromAlternate(sender, for: entry.hash, at: now, into: &actions)
+                requestFromAlternate(sender, for: entry.hash, &context)
                 continue
             }
             guard pulls.count < LedgerLimits.pulls,
                 pulls.values.count(where: { $0.source == sender }) < LedgerLimits.pullsPerPeer
-            else { return actions.append(.dropped(.busy)) }
+            else { return context.act(.dropped(.busy)) }
             let pull = Pull(
                 entry: entry, source: sender, isRumor: isRumor,
-                chunks: Array(repeating: nil, count: entry.chunkCount), askedAt: now)
+                chunks: Array(repeating: nil, count: entry.chunkCount), askedAt: context.now)
             pulls[entry.hash] = pull
-            request(pull, from: sender, into: &actions)
+            request(pull, from: sender, &context)
         }
     }
 
@@ -50,46 +50,44 @@ extension LedgerState {
     /// its hash, so any peer can send it. Multiple chunks must come from one source, so changing
     /// the source restarts the pull.
     private mutating func requestFromAlternate(
-        _ node: NodeID, for hash: Bytes32, at now: BootInstant, into actions: inout [LedgerAction]
+        _ node: NodeID, for hash: Bytes32, _ context: inout LedgerContext
     ) {
         guard var pull = pulls[hash], pull.source != node,
-            now - pull.askedAt >= LedgerTiming.pullTimeout
+            context.now - pull.askedAt >= LedgerTiming.pullTimeout
         else { return }
         if pull.entry.chunkCount > 1 {
             guard pull.attempts > 1 else { return }
             pull.source = node
             pull.chunks = pull.chunks.map { _ in nil }
         }
-        pull.askedAt = now
+        pull.askedAt = context.now
         pulls[hash] = pull
-        request(pull, from: node, into: &actions)
+        request(pull, from: node, &context)
     }
 
-    mutating func retryPulls(at now: BootInstant, into actions: inout [LedgerAction]) {
+    mutating func retryPulls(_ context: inout LedgerContext) {
         for hash in pulls.keys.sorted() {
-            guard var pull = pulls[hash], pull.retryAt <= now else { continue }
+            guard var pull = pulls[hash], pull.retryAt <= context.now else { continue }
             guard pull.attempts < LedgerLimits.pullAttempts else {
                 pulls[hash] = nil
                 continue
             }
             pull.attempts += 1
-            pull.askedAt = now
+            pull.askedAt = context.now
             pulls[hash] = pull
-            request(pull, from: pull.source, into: &actions)
+            request(pull, from: pull.source, &context)
         }
     }
 
-    private func request(
-        _ pull: Pull, from node: NodeID, into actions: inout [LedgerAction]
-    ) {
+    private func request(_ pull: Pull, from node: NodeID, _ context: inout LedgerContext) {
         let message = LedgerMessage.pull(
             owner: pull.entry.owner, hash: pull.entry.hash, chunks: pull.missing)
-        actions.append(.send(to: node, message.encode()))
+        context.act(.send(to: node, message.encode()))
     }
 
     mutating func sendChunks(
-        _ wanted: UInt8, of hash: Bytes32, owner: NodeID, to node: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        _ wanted: UInt8, of hash: Bytes32, owner: NodeID, to node: NodeID,
+        _ context: inout LedgerContext
     ) {
         guard let stored = owners[owner]?.entries.first(where: { $0.hash == hash }) else {
             return
@@ -100,21 +98,21 @@ extension LedgerState {
             let end = min(start + LedgerLimits.chunkBytes, bytes.count)
             let chunk = LedgerMessage.chunk(
                 hash: hash, index: UInt8(index), bytes: Array(bytes[start..<end]))
-            guard reply(chunk, to: node, at: now, into: &actions) else { return }
+            guard reply(chunk, to: node, &context) else { return }
         }
     }
 
     mutating func takeChunk(
-        _ bytes: [UInt8], index: Int, of hash: Bytes32, from sender: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LedgerAction]
+        _ bytes: [UInt8], index: Int, of hash: Bytes32, from sender: NodeID,
+        _ context: inout LedgerContext
     ) {
         guard var pull = pulls[hash], pull.chunks.indices.contains(index),
             pull.source == sender || pull.chunks.count == 1
-        else { return actions.append(.dropped(.unexpected)) }
+        else { return context.act(.dropped(.unexpected)) }
         let start = index * LedgerLimits.chunkBytes
         guard bytes.count == min(LedgerLimits.chunkBytes, pull.entry.size - start),
             pull.chunks.count > 1 || sha256(bytes) == hash
-        else { return actions.append(.dropped(.unexpected)) }
+        else { return context.act(.dropped(.unexpected)) }
         pull.chunks[index] = bytes
         guard pull.missing == 0 else {
             pulls[hash] = pull
@@ -123,14 +121,12 @@ extension LedgerState {
         // All chunks have arrived, so the pull ends even if the entry is invalid.
         pulls[hash] = nil
         let whole = pull.chunks.flatMap { $0 ?? [] }
-        guard sha256(whole) == hash else { return actions.append(.dropped(.unexpected)) }
+        guard sha256(whole) == hash else { return context.act(.dropped(.unexpected)) }
         do {
             let entry = try LedgerEntry(decoding: whole)
-            take(
-                [entry], isRumor: pull.isRumor, from: sender, at: now, random: &random,
-                into: &actions)
+            take([entry], isRumor: pull.isRumor, from: sender, &context)
         } catch {
-            actions.append(.dropped(.malformed(error)))
+            context.act(.dropped(.malformed(error)))
         }
     }
 }

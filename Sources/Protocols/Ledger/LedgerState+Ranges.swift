@@ -65,13 +65,12 @@ extension LedgerState {
 extension LedgerState {
     /// Sends one response message if the peer's rate limit allows it.
     @discardableResult
-    mutating func reply(
-        _ message: LedgerMessage, to node: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
-    ) -> Bool {
-        guard canRespond(node, at: now) else { return false }
-        peers[node]?.answers.charge(at: now, interval: LedgerLimits.answerInterval)
-        actions.append(.send(to: node, message.encode()))
+    mutating func reply(_ message: LedgerMessage, to node: NodeID, _ context: inout LedgerContext)
+        -> Bool
+    {
+        guard canRespond(node, at: context.now) else { return false }
+        peers[node]?.answers.charge(at: context.now, interval: LedgerLimits.answerInterval)
+        context.act(.send(to: node, message.encode()))
         return true
     }
 
@@ -84,14 +83,13 @@ extension LedgerState {
     /// Sends response messages in order. If they exceed the budget, the rest wait for the next
     /// digest, which is scheduled early.
     mutating func answer(
-        _ messages: [LedgerMessage], to node: NodeID, at now: BootInstant,
-        into actions: inout [LedgerAction]
+        _ messages: [LedgerMessage], to node: NodeID, _ context: inout LedgerContext
     ) {
         for (index, message) in messages.enumerated() {
             if index == LedgerLimits.answersPerMessage
-                || !reply(message, to: node, at: now, into: &actions)
+                || !reply(message, to: node, &context)
             {
-                return scheduleSync(with: node, to: now + LedgerTiming.continuation)
+                return scheduleSync(with: node, to: context.now + LedgerTiming.continuation)
             }
         }
     }

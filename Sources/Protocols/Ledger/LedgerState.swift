@@ -135,8 +135,7 @@ extension LedgerState {
     /// Writes an entry owned by this node. Writing an unchanged value is a no-op.
     @discardableResult
     package mutating func put(
-        bucket: String, key: String, value: [UInt8], at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [LedgerAction]
+        bucket: String, key: String, value: [UInt8], _ context: inout LedgerContext
     ) throws(LedgerWriteError) -> LedgerEntry {
         guard LedgerEntry.isName(bucket, limit: LedgerEntry.bucketLimit) else { throw .bucket }
         guard LedgerEntry.isName(key, limit: LedgerEntry.keyLimit) else { throw .key }
@@ -154,26 +153,24 @@ extension LedgerState {
             writtenThisRun.insert(id)
             return current
         }
-        return try write(id, value: value, at: now, random: &random, into: &actions)
+        return try write(id, value: value, &context)
     }
 
     /// Replaces this node's entry with a tombstone, if the entry exists. The certificate cannot be
     /// deleted.
-    package mutating func delete(
-        bucket: String, key: String, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) throws(LedgerWriteError) {
+    package mutating func delete(bucket: String, key: String, _ context: inout LedgerContext)
+        throws(LedgerWriteError)
+    {
         let id = LedgerKey(bucket: bucket, key: key, owner: local)
         guard !id.isCertificate else { throw .certificate }
         guard let current = held(id)?.entry, !current.isTombstone else { return }
-        try write(id, value: nil, at: now, random: &random, into: &actions)
+        try write(id, value: nil, &context)
     }
 
     @discardableResult
-    mutating func write(
-        _ id: LedgerKey, value: [UInt8]?, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
-    ) throws(LedgerWriteError) -> LedgerEntry {
+    mutating func write(_ id: LedgerKey, value: [UInt8]?, _ context: inout LedgerContext)
+        throws(LedgerWriteError) -> LedgerEntry
+    {
         guard counter < .max else { throw .versionsExhausted }
         let stored = StoredEntry(
             LedgerEntry(
@@ -188,8 +185,8 @@ extension LedgerState {
         for tombstone in surplus {
             prunedVersion = max(prunedVersion, tombstone.entry.version)
         }
-        apply(stored, evicting: surplus, at: now, into: &actions)
-        pushRumor(stored, except: nil, at: now, random: &random, into: &actions)
+        apply(stored, evicting: surplus, at: context.now, into: &context.actions)
+        pushRumor(stored, except: nil, &context)
         return stored.entry
     }
 }

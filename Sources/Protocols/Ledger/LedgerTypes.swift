@@ -47,6 +47,8 @@ package enum LedgerAction: Hashable, Sendable {
     case dropped(LedgerDropReason)
 }
 
+package typealias LedgerContext = CoreContext<BootInstant, LedgerAction>
+
 package enum LedgerDropReason: Hashable, Sendable {
     /// From a node that is not connected.
     case stranger

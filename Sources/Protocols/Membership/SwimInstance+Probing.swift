@@ -2,15 +2,14 @@ import MeshBase
 
 extension SwimInstance {
     /// Advances the current probe or starts the next one.
-    mutating func advanceProbe(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
-    ) {
+    mutating func advanceProbe(_ context: inout SwimContext) {
+        let now = context.now
         if var current = probe {
             if current.failsAt + lag.grace <= now {
-                probeFailed(current, at: now, into: &actions)
+                probeFailed(current, &context)
             } else if let due = current.indirectAt, due <= now {
                 current.indirectAt = nil
-                sendIndirectProbes(&current, at: now, random: &random, into: &actions)
+                sendIndirectProbes(&current, &context)
                 probe = current
             }
         }
@@ -20,14 +19,16 @@ extension SwimInstance {
         // Whole seconds let an idle node share wake-ups with its other timers.
         let idleDue = (now + timing.idleProbeInterval - .seconds(1)).nextMultiple(of: .seconds(1))
         nextProbe = isIdle ? max(now + interval, idleDue) : now + interval
-        guard probe == nil, let target = nextTarget(at: now, random: &random) else { return }
+        guard probe == nil, let target = nextTarget(at: now, random: &context.random) else {
+            return
+        }
         if !plan.critical.contains(target) { nextIdleProbe = idleDue }
         sequence &+= 1
         probe = Probe(
             target: target, sequence: sequence, sentAt: now,
             indirectAt: now + scaledByHealth(timing.probeTimeout) + lag.grace / 4,
             failsAt: now + interval)
-        send(.ping(sequence: sequence), to: target, at: now, into: &actions)
+        send(.ping(sequence: sequence), to: target, &context)
     }
 
     /// Handles a probe response. Slow responses slow down probing to avoid needless indirect
@@ -43,9 +44,7 @@ extension SwimInstance {
 
     /// Helpers that sent neither an ack nor a nack count against this node's local health, not
     /// against the target (Lifeguard, section IV-A).
-    private mutating func probeFailed(
-        _ failed: Probe, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    private mutating func probeFailed(_ failed: Probe, _ context: inout SwimContext) {
         probe = nil
         let penalty = failed.helpers.isEmpty ? 1 : failed.unresponsiveHelpers.count
         localHealth = min(SwimLimits.localHealth, localHealth + penalty)
@@ -55,22 +54,19 @@ extension SwimInstance {
         accuse(
             Rumor(
                 state: .suspect, subject: failed.target, incarnation: incarnation, accuser: local),
-            at: now, into: &actions)
+            &context)
     }
 
-    private mutating func sendIndirectProbes(
-        _ current: inout Probe, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [SwimAction]
-    ) {
+    private mutating func sendIndirectProbes(_ current: inout Probe, _ context: inout SwimContext) {
         var candidates = probeTargets.filter {
             $0 != current.target && members[$0]?.state == .alive && !plan.metered.contains($0)
         }
-        candidates.shuffle(using: &random)
+        candidates.shuffle(using: &context.random)
         current.helpers = Array(candidates.prefix(timing.indirectProbes))
         current.unresponsiveHelpers = current.helpers
         let request = SwimMessage.Kind.pingRequest(
             sequence: current.sequence, target: current.target)
-        for helper in current.helpers { send(request, to: helper, at: now, into: &actions) }
+        for helper in current.helpers { send(request, to: helper, &context) }
     }
 
     /// Returns an urgent target, or the next member of the shuffled round that has sent nothing
@@ -126,52 +122,49 @@ extension SwimInstance {
 
     /// Pings one absent member every 10 to 60 s. The member learns its state and refutes it, which
     /// reconnects the two sides of a healed partition.
-    mutating func reviveIfDue(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
-    ) {
-        guard nextRevive <= now else { return }
-        let pause = max((now - lastChange) / 10, timing.reviveInterval)
-        nextRevive = now + min(pause, SwimLimits.longestRevivePause)
+    mutating func reviveIfDue(_ context: inout SwimContext) {
+        guard nextRevive <= context.now else { return }
+        let pause = max((context.now - lastChange) / 10, timing.reviveInterval)
+        nextRevive = context.now + min(pause, SwimLimits.longestRevivePause)
         guard presentCount < members.count, !plan.isAllMetered else { return }
         let absent = order.filter {
             members[$0]?.isPresent == false && (!plan.hasMeteredUplink || plan.targets.contains($0))
         }
-        guard let node = absent.randomElement(using: &random) else { return }
+        guard let node = absent.randomElement(using: &context.random) else { return }
         sequence &+= 1
-        send(.ping(sequence: sequence), to: node, at: now, into: &actions)
+        send(.ping(sequence: sequence), to: node, &context)
     }
 
     // MARK: Indirect probes
 
     /// Starts an indirect probe for `origin`. Returns `false` if too many are in progress.
     mutating func beginIndirectProbe(
-        origin: NodeID, originSequence: UInt32, target: NodeID, at now: BootInstant,
-        into actions: inout [SwimAction]
+        origin: NodeID, originSequence: UInt32, target: NodeID, _ context: inout SwimContext
     ) -> Bool {
         guard relays.count < SwimLimits.relays else { return false }
         sequence &+= 1
         relays.append(
             IndirectProbe(
                 origin: origin, originSequence: originSequence, target: target,
-                sequence: sequence, nackAt: now + timing.probeTimeout * 3 / 5,
-                endsAt: now + timing.probeInterval))
-        send(.ping(sequence: sequence), to: target, at: now, into: &actions)
+                sequence: sequence, nackAt: context.now + timing.probeTimeout * 3 / 5,
+                endsAt: context.now + timing.probeInterval))
+        send(.ping(sequence: sequence), to: target, &context)
         return true
     }
 
-    mutating func advanceIndirectProbes(at now: BootInstant, into actions: inout [SwimAction]) {
-        relays.removeAll { $0.endsAt <= now }
+    mutating func advanceIndirectProbes(_ context: inout SwimContext) {
+        relays.removeAll { $0.endsAt <= context.now }
         for index in relays.indices {
-            guard let due = relays[index].nackAt, due <= now else { continue }
+            guard let due = relays[index].nackAt, due <= context.now else { continue }
             relays[index].nackAt = nil
             let relay = relays[index]
-            send(.nack(sequence: relay.originSequence), to: relay.origin, at: now, into: &actions)
+            send(.nack(sequence: relay.originSequence), to: relay.origin, &context)
         }
     }
 
     /// Forwards the target's ack to the origin. Returns `false` if no indirect probe matches.
     mutating func finishIndirectProbe(
-        sequence: UInt32, target: NodeID, at now: BootInstant, into actions: inout [SwimAction]
+        sequence: UInt32, target: NodeID, _ context: inout SwimContext
     ) -> Bool {
         guard
             let index = relays.firstIndex(where: {
@@ -179,7 +172,7 @@ extension SwimInstance {
             })
         else { return false }
         let relay = relays.remove(at: index)
-        send(.ack(sequence: relay.originSequence), to: relay.origin, at: now, into: &actions)
+        send(.ack(sequence: relay.originSequence), to: relay.origin, &context)
         return true
     }
 }

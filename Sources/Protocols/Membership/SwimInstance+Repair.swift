@@ -9,10 +9,10 @@ extension SwimInstance {
     ///
     /// - Parameter isRequest: whether the peer asked for rows. A probe's summary gets only a few.
     mutating func repair(
-        _ peer: NodeID, whoseSummaryIs theirs: TableSummary, isRequest: Bool, at now: BootInstant,
-        into actions: inout [SwimAction]
+        _ peer: NodeID, whoseSummaryIs theirs: TableSummary, isRequest: Bool,
+        _ context: inout SwimContext
     ) {
-        guard theirs != summary, beginRepair(isRequest: isRequest, at: now) else { return }
+        guard theirs != summary, beginRepair(isRequest: isRequest, at: context.now) else { return }
         let limit = isRequest ? SwimLimits.requestedRows : SwimLimits.repairRows
 
         // Start at another bucket each time, so that one that never agrees does not block the rest.
@@ -33,7 +33,7 @@ extension SwimInstance {
                 message.rumors.append(rest.removeFirst())
                 room -= row.encodedCount
             }
-            actions.append(.send(to: peer, message.encode()))
+            context.act(.send(to: peer, message.encode()))
         }
     }
 
@@ -70,12 +70,10 @@ extension SwimInstance {
         return isNeeded && !isSettled(at: due) ? due : nil
     }
 
-    mutating func requestRowsIfDue(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
-    ) {
-        guard let due = nextTableRequest, due <= now else { return }
-        (lastTableRequest, summaryAtTableRequest) = (now, summary)
-        if members.count != countAtTableRequest { firstRequestAtCount = now }
+    mutating func requestRowsIfDue(_ context: inout SwimContext) {
+        guard let due = nextTableRequest, due <= context.now else { return }
+        (lastTableRequest, summaryAtTableRequest) = (context.now, summary)
+        if members.count != countAtTableRequest { firstRequestAtCount = context.now }
         // Rows of members that are not admitted yet would be discarded.
         defer { countAtTableRequest = members.count }
         let isMetered = plan.dependsOnMeteredLinks
@@ -83,19 +81,19 @@ extension SwimInstance {
         let readers = probeTargets.filter {
             members[$0]?.isIntroduced == true && (!isMetered || plan.metered.contains($0))
         }
-        guard let target = readers.randomElement(using: &random) else { return }
+        guard let target = readers.randomElement(using: &context.random) else { return }
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
         message.summary = summary
-        actions.append(.send(to: target, message.encode()))
+        context.act(.send(to: target, message.encode()))
     }
 
     /// Applies a row of a peer's table.
-    mutating func mergeRow(_ row: Rumor, at now: BootInstant, into actions: inout [SwimAction]) {
+    mutating func mergeRow(_ row: Rumor, _ context: inout SwimContext) {
         var row = row
         let known = members[row.subject]
         // After a partition, each side lists the other as dead. Give its members time to refute.
         if row.state == .dead, known?.isPresent == true { row.state = .suspect }
-        merge(row, at: now, into: &actions)
+        merge(row, &context)
         // The row is new only to this node.
         if known?.state == .unknown { queue[row.subject] = nil }
     }

@@ -7,9 +7,8 @@ extension SwimInstance {
     package func lastHeard(from node: NodeID) -> BootInstant? { members[node]?.lastHeard }
 
     /// Records an authenticated packet from `node`, which proves it alive regardless of rumors.
-    package mutating func heard(
-        from node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    package mutating func heard(from node: NodeID, _ context: inout SwimContext) {
+        let now = context.now
         guard !hasLeft, let member = members[node] else { return }
         members[node]?.lastHeard = now
         if let departure = pendingDepartures[node], departure.askedAt < now {
@@ -24,9 +23,9 @@ extension SwimInstance {
         }
         // "Alive" at the same incarnation does not override other nodes' state. Only the member can
         // raise its incarnation, so send it the rumor to refute.
-        if let rumor = row(of: node) { send(rumor, to: node, into: &actions) }
+        if let rumor = row(of: node) { send(rumor, to: node, &context) }
         let incarnation = member.incarnation ?? 0
-        change(node, to: .alive, incarnation: incarnation, at: now, into: &actions)
+        change(node, to: .alive, incarnation: incarnation, &context)
         if member.incarnation == nil {
             spread(
                 Rumor(state: .alive, subject: node, incarnation: incarnation, accuser: local),
@@ -36,76 +35,70 @@ extension SwimInstance {
 
     /// Handles a new session with `node`. A member that left and returned is pinged at once, so
     /// that it refutes its departure.
-    package mutating func sessionBegan(
-        with node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
-        heard(from: node, at: now, into: &actions)
+    package mutating func sessionBegan(with node: NodeID, _ context: inout SwimContext) {
+        heard(from: node, &context)
         guard !hasLeft, members[node]?.state == .left, let departure = row(of: node) else { return }
-        ask(about: departure, into: &actions)
+        ask(about: departure, &context)
     }
 
     /// Handles a SWIM message from an authenticated sender.
     package mutating func receive(
-        _ bytes: [UInt8], from sender: NodeID, at now: BootInstant,
-        into actions: inout [SwimAction]
+        _ bytes: [UInt8], from sender: NodeID, _ context: inout SwimContext
     ) {
         guard !hasLeft else { return }
-        guard members[sender] != nil else { return actions.append(.dropped(.stranger)) }
+        guard members[sender] != nil else { return context.act(.dropped(.stranger)) }
         let message: SwimMessage
         do {
             message = try SwimMessage(decoding: bytes, sender: sender)
         } catch {
-            return actions.append(.dropped(.malformed(error)))
+            return context.act(.dropped(.malformed(error)))
         }
 
         let answersProbe = message.kind == probe.map { .ack(sequence: $0.sequence) }
         merge(
             Rumor(
                 state: .alive, subject: sender, incarnation: message.incarnation, accuser: sender),
-            at: now, into: &actions)
-        heard(from: sender, at: now, into: &actions)
+            &context)
+        heard(from: sender, &context)
         for rumor in message.rumors {
             if message.isRepair {
-                mergeRow(rumor, at: now, into: &actions)
+                mergeRow(rumor, &context)
             } else {
-                merge(rumor, at: now, into: &actions)
+                merge(rumor, &context)
             }
         }
         if let theirs = message.summary {
-            repair(
-                sender, whoseSummaryIs: theirs, isRequest: message.kind == .gossip, at: now,
-                into: &actions)
+            repair(sender, whoseSummaryIs: theirs, isRequest: message.kind == .gossip, &context)
         }
         switch message.kind {
         case .gossip: break
         case .ping(let sequence):
-            send(.ack(sequence: sequence), to: sender, at: now, into: &actions)
+            send(.ack(sequence: sequence), to: sender, &context)
         case .pingRequest(let sequence, let target):
             guard target != local, members[target] != nil,
                 beginIndirectProbe(
-                    origin: sender, originSequence: sequence, target: target, at: now,
-                    into: &actions)
-            else { return actions.append(.dropped(.busy)) }
+                    origin: sender, originSequence: sequence, target: target, &context)
+            else { return context.act(.dropped(.busy)) }
         case .ack(let sequence):
             if let current = probe, answersProbe, current.helpers.contains(sender) {
-                probeSucceeded(at: now)
-                actions.append(.reachedIndirectly(current.target))
+                probeSucceeded(at: context.now)
+                context.act(.reachedIndirectly(current.target))
             } else if !answersProbe,
-                !finishIndirectProbe(sequence: sequence, target: sender, at: now, into: &actions)
+                !finishIndirectProbe(sequence: sequence, target: sender, &context)
             {
-                actions.append(.dropped(.unexpected))
+                context.act(.dropped(.unexpected))
             }
         case .nack(let sequence):
             guard probe?.sequence == sequence,
                 let index = probe?.unresponsiveHelpers.firstIndex(of: sender)
-            else { return actions.append(.dropped(.unexpected)) }
+            else { return context.act(.dropped(.unexpected)) }
             probe?.unresponsiveHelpers.remove(at: index)
         }
     }
 
     /// Announces this node's departure to its probe targets. After this call only
-    /// ``timeout(at:random:into:)`` has any effect, until ``deadline`` is `nil`.
-    package mutating func leave(at now: BootInstant, into actions: inout [SwimAction]) {
+    /// ``timeout(_:)`` has any effect, until ``deadline`` is `nil`.
+    package mutating func leave(_ context: inout SwimContext) {
         guard !hasLeft else { return }
         let targets = probeTargets
         hasLeft = true
@@ -113,8 +106,9 @@ extension SwimInstance {
         relays = []
         queue = [:]
         spread(
-            Rumor(state: .left, subject: local, incarnation: incarnation, accuser: local), at: now)
-        for target in targets { send(.gossip, to: target, at: now, into: &actions) }
+            Rumor(state: .left, subject: local, incarnation: incarnation, accuser: local),
+            at: context.now)
+        for target in targets { send(.gossip, to: target, &context) }
     }
 }
 
@@ -123,9 +117,8 @@ extension SwimInstance {
 extension SwimInstance {
     /// Applies a rumor if it outranks the known state: first by incarnation, then alive < suspect <
     /// dead < left. The order is total, so all members converge.
-    mutating func merge(
-        _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    mutating func merge(_ rumor: Rumor, _ context: inout SwimContext) {
+        let now = context.now
         guard rumor.subject != local else { return answer(rumor, at: now) }
         guard let member = members[rumor.subject] else {
             if rumor.state == .alive { recordUnadmittedAlive(rumor.subject) }
@@ -149,69 +142,67 @@ extension SwimInstance {
         switch rumor.state {
         case .unknown: return
         case .left where !rumor.isFirstHand && canVerify:
-            return verify(rumor, at: now, into: &actions)
+            return verify(rumor, &context)
         case .alive, .left:
-            adopt(rumor, at: now, into: &actions)
+            adopt(rumor, &context)
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
-                return send(rumor, to: rumor.subject, into: &actions)
+                return send(rumor, to: rumor.subject, &context)
             }
             if rumor.state == .suspect {
-                accuse(rumor, at: now, into: &actions)
+                accuse(rumor, &context)
             } else if canVerify, !hadTimeToRefute(member, at: now) {
                 var accusation = rumor
                 accusation.state = .suspect
-                accuse(accusation, at: now, into: &actions)
+                accuse(accusation, &context)
             } else {
-                adopt(rumor, at: now, into: &actions)
+                adopt(rumor, &context)
             }
         }
     }
 
     /// Applies a rumor that a member is alive, dead or gone, and passes it on.
-    mutating func adopt(_ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]) {
+    mutating func adopt(_ rumor: Rumor, _ context: inout SwimContext) {
         let isFirst = members[rumor.subject]?.state == .unknown
-        change(
-            rumor.subject, to: rumor.state, incarnation: rumor.incarnation, at: now, into: &actions)
-        spread(rumor, isArrival: isFirst && rumor.state != .dead, at: now)
-        if !isFirst { sendToMeteredTargets(rumor, into: &actions) }
+        change(rumor.subject, to: rumor.state, incarnation: rumor.incarnation, &context)
+        spread(rumor, isArrival: isFirst && rumor.state != .dead, at: context.now)
+        if !isFirst { sendToMeteredTargets(rumor, &context) }
     }
 
     /// Verifies a secondhand departure of a recently seen member. Pings the member and applies the
     /// departure unless the member responds.
-    private mutating func verify(
-        _ departure: Rumor, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    private mutating func verify(_ departure: Rumor, _ context: inout SwimContext) {
         guard pendingDepartures[departure.subject] == nil else { return }
         let timeout = scaledByHealth(timing.probeTimeout)
         pendingDepartures[departure.subject] = PendingDeparture(
-            rumor: departure, askedAt: now, endsAt: now + timeout)
-        ask(about: departure, into: &actions)
+            rumor: departure, askedAt: context.now, endsAt: context.now + timeout)
+        ask(about: departure, &context)
         // Let other nodes verify it in parallel.
-        spread(departure, at: now)
+        spread(departure, at: context.now)
     }
 
     /// Pings the subject of a rumor with that rumor, so that it can refute it.
-    private mutating func ask(about rumor: Rumor, into actions: inout [SwimAction]) {
+    private mutating func ask(about rumor: Rumor, _ context: inout SwimContext) {
         sequence &+= 1
-        send(rumor, as: .ping(sequence: sequence), to: rumor.subject, into: &actions)
+        send(rumor, as: .ping(sequence: sequence), to: rumor.subject, &context)
     }
 
-    mutating func expirePendingDepartures(at now: BootInstant, into actions: inout [SwimAction]) {
+    mutating func expirePendingDepartures(_ context: inout SwimContext) {
         for node in pendingDepartures.keys.sorted() {
-            guard let departure = pendingDepartures[node], departure.endsAt <= now else { continue }
+            guard let departure = pendingDepartures[node], departure.endsAt <= context.now else {
+                continue
+            }
             pendingDepartures[node] = nil
             guard members[node]?.isOutranked(by: departure.rumor) == true else { continue }
-            change(
-                node, to: .left, incarnation: departure.rumor.incarnation, at: now, into: &actions)
-            sendToMeteredTargets(departure.rumor, into: &actions)
+            change(node, to: .left, incarnation: departure.rumor.incarnation, &context)
+            sendToMeteredTargets(departure.rumor, &context)
         }
     }
 
     private mutating func recordUnadmittedAlive(_ node: NodeID) {
         guard !unadmittedAlive.contains(node) else { return }
-        if unadmittedAlive.count == SwimLimits.strangers { unadmittedAlive.removeFirst() }
+        if unadmittedAlive.count == SwimLimits.nonMembers { unadmittedAlive.removeFirst() }
         unadmittedAlive.append(node)
     }
 
@@ -239,25 +230,22 @@ extension SwimInstance {
     }
 
     /// Starts a suspicion, or adds an accuser to the current one.
-    mutating func accuse(
-        _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    mutating func accuse(_ rumor: Rumor, _ context: inout SwimContext) {
         if members[rumor.subject]?.state == .suspect,
             members[rumor.subject]?.incarnation == rumor.incarnation
         {
-            return merge(rumor, at: now, into: &actions)
+            return merge(rumor, &context)
         }
         let wanted = timing.suspicionFactor - 2
         let thousandths = timing.suspicionFactor * meshScale(members: presentCount + 1)
         let minimum = timing.probeInterval * thousandths / 1_000
-        change(
-            rumor.subject, to: .suspect, incarnation: rumor.incarnation, at: now, into: &actions)
+        change(rumor.subject, to: .suspect, incarnation: rumor.incarnation, &context)
         members[rumor.subject]?.suspicion = Suspicion(
-            start: now, minimum: minimum, maximum: minimum * timing.suspicionCeiling,
+            start: context.now, minimum: minimum, maximum: minimum * timing.suspicionCeiling,
             // Do not wait for more confirmations than a small mesh can provide.
             confirmationsWanted: presentCount - 1 < wanted ? 0 : wanted, accuser: rumor.accuser)
-        spread(rumor, at: now)
-        if rumor.accuser != local { probeSoon(rumor.subject, at: now) }
+        spread(rumor, at: context.now)
+        if rumor.accuser != local { probeSoon(rumor.subject, at: context.now) }
     }
 
     /// Queues a rumor to piggyback on outgoing messages, replacing any about the same node.
@@ -266,20 +254,18 @@ extension SwimInstance {
         nextGossip = nextGossip.map { isArrival ? $0 : min($0, now + timing.gossipInterval) } ?? now
     }
 
-    mutating func gossipIfDue(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
-    ) {
-        guard let due = nextGossip, due <= now else { return }
+    mutating func gossipIfDue(_ context: inout SwimContext) {
+        guard let due = nextGossip, due <= context.now else { return }
         guard !queue.isEmpty else {
             nextGossip = nil
             return
         }
         let isUrgent = queue.values.contains { !$0.isArrival }
-        nextGossip = now + (isUrgent ? timing.gossipInterval : timing.probeInterval)
+        nextGossip = context.now + (isUrgent ? timing.gossipInterval : timing.probeInterval)
         var targets = probeTargets
-        targets.shuffle(using: &random)
+        targets.shuffle(using: &context.random)
         for target in targets.prefix(timing.gossipFanout) where !queue.isEmpty {
-            send(.gossip, to: target, at: now, into: &actions)
+            send(.gossip, to: target, &context)
         }
         // With no targets, queued rumors would keep the timer running forever.
         if targets.isEmpty { queue = [:] }
@@ -288,25 +274,25 @@ extension SwimInstance {
     /// Sends a message that carries only `rumor`.
     private func send(
         _ rumor: Rumor, as kind: SwimMessage.Kind = .gossip, to target: NodeID,
-        into actions: inout [SwimAction]
+        _ context: inout SwimContext
     ) {
         var message = SwimMessage(kind: kind, incarnation: incarnation)
         message.rumors = [rumor]
-        actions.append(.send(to: target, message.encode()))
+        context.act(.send(to: target, message.encode()))
     }
 
     /// Tells the metered targets that a member is alive, which they otherwise learn from the ledger.
-    package func announceArrival(of node: NodeID, into actions: inout [SwimAction]) {
+    package func announceArrival(of node: NodeID, _ context: inout SwimContext) {
         guard let rumor = row(of: node), rumor.state == .alive else { return }
-        sendToMeteredTargets(rumor, into: &actions)
+        sendToMeteredTargets(rumor, &context)
     }
 
     /// A metered node has one source of rumors and repairs its table rarely, so random gossip could
     /// leave it with a wrong state for minutes.
-    private func sendToMeteredTargets(_ rumor: Rumor, into actions: inout [SwimAction]) {
+    private func sendToMeteredTargets(_ rumor: Rumor, _ context: inout SwimContext) {
         guard plan.targets.count > 1 else { return }
         for target in plan.metered.sorted() where target != rumor.subject {
-            send(rumor, to: target, into: &actions)
+            send(rumor, to: target, &context)
         }
     }
 
@@ -324,10 +310,7 @@ extension SwimInstance {
 extension SwimInstance {
     /// Sends a message with as many rumors as fit: first the one that the receiver must refute,
     /// then queued rumors (least transmitted first).
-    mutating func send(
-        _ kind: SwimMessage.Kind, to target: NodeID, at now: BootInstant,
-        into actions: inout [SwimAction]
-    ) {
+    mutating func send(_ kind: SwimMessage.Kind, to target: NodeID, _ context: inout SwimContext) {
         var message = SwimMessage(kind: kind, incarnation: incarnation)
         if kind != .gossip { message.summary = summary }
         var room = SwimLimits.messageBytes - message.overhead
@@ -354,7 +337,7 @@ extension SwimInstance {
                 queue[subject] = nil
             }
         }
-        actions.append(.send(to: target, message.encode()))
+        context.act(.send(to: target, message.encode()))
     }
 }
 

@@ -220,7 +220,7 @@ extension SwimMember {
 // MARK: - Time
 
 extension SwimInstance {
-    /// When to call ``timeout(at:random:into:)`` next.
+    /// When to call ``timeout(_:)`` next.
     package var deadline: BootInstant? {
         guard !hasLeft else { return nextGossip }
         return earlier(probingDeadline, nextTableRequest)
@@ -239,21 +239,19 @@ extension SwimInstance {
     }
 
     /// Runs all expired timers. It is safe to call early or repeatedly.
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
-    ) {
+    package mutating func timeout(_ context: inout SwimContext) {
         if !hasLeft, let due = probingDeadline {
-            lag.record(due: due, at: now)
-            if now - due > SwimLimits.stall { restartTimers(at: now) }
+            lag.record(due: due, at: context.now)
+            if context.now - due > SwimLimits.stall { restartTimers(at: context.now) }
         }
-        gossipIfDue(at: now, random: &random, into: &actions)
+        gossipIfDue(&context)
         guard !hasLeft else { return }
-        expireSuspicions(at: now, into: &actions)
-        expirePendingDepartures(at: now, into: &actions)
-        advanceIndirectProbes(at: now, into: &actions)
-        advanceProbe(at: now, random: &random, into: &actions)
-        reviveIfDue(at: now, random: &random, into: &actions)
-        requestRowsIfDue(at: now, random: &random, into: &actions)
+        expireSuspicions(&context)
+        expirePendingDepartures(&context)
+        advanceIndirectProbes(&context)
+        advanceProbe(&context)
+        reviveIfDue(&context)
+        requestRowsIfDue(&context)
     }
 
     /// Restarts the timers after this node stalled. Their expiry is no evidence against peers, so
@@ -269,24 +267,21 @@ extension SwimInstance {
         for node in members.keys { members[node]?.suspicion?.start = now }
     }
 
-    private mutating func expireSuspicions(
-        at now: BootInstant, into actions: inout [SwimAction]
-    ) {
+    private mutating func expireSuspicions(_ context: inout SwimContext) {
         let expired = suspects.filter { node in
-            members[node]?.suspicion.map { $0.deadline + lag.grace <= now } ?? false
+            members[node]?.suspicion.map { $0.deadline + lag.grace <= context.now } ?? false
         }
         for node in expired.sorted() {
             guard let incarnation = members[node]?.incarnation else { continue }
             adopt(
                 Rumor(state: .dead, subject: node, incarnation: incarnation, accuser: local),
-                at: now, into: &actions)
+                &context)
         }
     }
 
     /// Sets a member's state. All changes go through here, so that each is reported once.
     mutating func change(
-        _ node: NodeID, to state: MemberState, incarnation: UInt32?, at now: BootInstant,
-        into actions: inout [SwimAction]
+        _ node: NodeID, to state: MemberState, incarnation: UInt32?, _ context: inout SwimContext
     ) {
         guard var member = members[node] else { return }
         let isNews = member.state != state
@@ -294,11 +289,11 @@ extension SwimInstance {
         member.state = state
         member.incarnation = incarnation
         if state != .suspect { member.suspicion = nil }
-        member.leftAt = state == .left ? now : nil
+        member.leftAt = state == .left ? context.now : nil
         members[node] = member
         guard isNews else { return }
-        lastChange = now
-        resumeFullRate(at: now)
-        actions.append(.memberChanged(node, state))
+        lastChange = context.now
+        resumeFullRate(at: context.now)
+        context.act(.memberChanged(node, state))
     }
 }

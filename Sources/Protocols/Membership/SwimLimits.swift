@@ -7,7 +7,7 @@ enum SwimLimits {
     /// Four times the largest mesh that is tested; a member costs about 200 bytes.
     static let members = 4_096
     /// Any excess is picked up from later rumors.
-    static let strangers = 64
+    static let nonMembers = 64
     /// Concurrent indirect probes for other nodes: three helpers, about twenty suspects.
     static let relays = 64
     /// Lifeguard's ceiling of the local health multiplier.

@@ -24,6 +24,8 @@ package enum SwimAction: Hashable, Sendable {
     case dropped(SwimDropReason)
 }
 
+package typealias SwimContext = CoreContext<BootInstant, SwimAction>
+
 package enum SwimDropReason: Hashable, Sendable {
     /// From a node that was not admitted.
     case stranger

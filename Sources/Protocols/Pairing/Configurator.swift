@@ -8,12 +8,14 @@ package enum ConfiguratorAction: Sendable {
     case find([UInt8])
     case send([UInt8], to: SocketAddress)
     /// Ask the user whether the new machine shows the same words, then call
-    /// ``Configurator/decide(_:at:into:)``.
+    /// ``Configurator/decide(_:_:)``.
     case compare(words: String, host: String, address: SocketAddress)
     /// Other members also presented the correct code, and were rejected.
     case warn(rivals: Int)
     case end(ConfiguratorResult)
 }
+
+package typealias ConfiguratorContext = CoreContext<BootInstant, ConfiguratorAction>
 
 /// The result of pairing on the member's side.
 package enum ConfiguratorResult: Hashable, Sendable {
@@ -103,33 +105,26 @@ package struct Configurator: Sendable {
         self.parts = parts
     }
 
-    /// When ``timeout(at:random:into:)`` is due.
+    /// When ``timeout(_:)`` is due.
     package var deadline: BootInstant? {
         pending.map { min($0.nextAt, $0.giveUpAt) }
     }
 
     /// Starts searching for the new machine.
-    package mutating func start(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ConfiguratorAction]
-    ) {
-        find(nil, at: now, random: &random, into: &actions)
+    package mutating func start(_ context: inout ConfiguratorContext) {
+        find(nil, &context)
     }
 
-    private mutating func find(
-        _ address: SocketAddress?, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ConfiguratorAction]
-    ) {
+    private mutating func find(_ address: SocketAddress?, _ context: inout ConfiguratorContext) {
         stage = .finding
-        session = random.bytes(PairingMessage.sessionCount)
-        say(.find(locator: code.locator), to: address, at: now, into: &actions)
+        session = context.random.bytes(PairingMessage.sessionCount)
+        say(.find(locator: code.locator), to: address, &context)
     }
 
     // MARK: Key exchange
 
     package mutating func receive(
-        _ bytes: [UInt8], from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [ConfiguratorAction]
+        _ bytes: [UInt8], from source: SocketAddress, _ context: inout ConfiguratorContext
     ) {
         guard let (name, message) = try? PairingMessage.decode(bytes), name == session else {
             return
@@ -137,10 +132,10 @@ package struct Configurator: Sendable {
         switch (message, stage) {
         case (.offer(let nonce, let commitment), .finding):
             let exchange = PairingExchange(
-                code: code, session: session + nonce, role: .initiator, random: &random)
+                code: code, session: session + nonce, role: .initiator, random: &context.random)
             let machine = Machine(address: source, nonce: nonce)
             stage = .sharing(machine, commitment: commitment, exchange: exchange)
-            say(.share(exchange.share), to: source, at: now, into: &actions)
+            say(.share(exchange.share), to: source, &context)
         case (.offer(let nonce, _), _): queueOtherMachine(source, nonce)
         case (.reveal(let share), .sharing(var machine, let commitment, let exchange)):
             let name = session + machine.nonce
@@ -149,14 +144,14 @@ package struct Configurator: Sendable {
             else { return }
             machine.keys = keys
             stage = .greeting(machine)
-            request(.hello(host: host, mesh: mesh), at: now, into: &actions)
+            request(.hello(host: host, mesh: mesh), &context)
         case (.refusal(let left), .greeting):
             guard others.isEmpty else {
-                return find(others.removeFirst(), at: now, random: &random, into: &actions)
+                return find(others.removeFirst(), &context)
             }
-            end(.wrongCode(guessesLeft: Int(left)), into: &actions)
+            end(.wrongCode(guessesLeft: Int(left)), &context)
         case (.answer(let number, let sealed), _):
-            receive(answer: number, sealed, at: now, into: &actions)
+            receive(answer: number, sealed, &context)
         case (.find, _), (.share, _), (.request, _), (.reveal, _), (.refusal, _): return
         }
     }
@@ -182,39 +177,34 @@ package struct Configurator: Sendable {
     // MARK: Timers
 
     /// Retransmits the pending message, or gives up on an unresponsive machine.
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ConfiguratorAction]
-    ) {
+    package mutating func timeout(_ context: inout ConfiguratorContext) {
+        let now = context.now
         guard var waiting = pending, min(waiting.nextAt, waiting.giveUpAt) <= now else { return }
         if waiting.hasResponse {
             if now >= confirmationDeadline {
-                decide(false, at: now, into: &actions)
+                decide(false, &context)
             } else {
-                request(.wait, at: now, into: &actions)
+                request(.wait, &context)
             }
         } else if waiting.giveUpAt <= now {
-            giveUp(at: now, random: &random, into: &actions)
+            giveUp(&context)
         } else {
             waiting.nextAt = now + Configurator.retryInterval
             pending = waiting
-            transmit(waiting, into: &actions)
+            transmit(waiting, &context)
         }
     }
 
-    private mutating func giveUp(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [ConfiguratorAction]
-    ) {
+    private mutating func giveUp(_ context: inout ConfiguratorContext) {
         switch stage {
-        case .finding where others.isEmpty: end(.notFound, into: &actions)
+        case .finding where others.isEmpty: end(.notFound, &context)
         case .finding, .sharing, .greeting:
-            guard !others.isEmpty else { return end(.silent(wasSent: false), into: &actions) }
-            find(others.removeFirst(), at: now, random: &random, into: &actions)
-        case .comparing: end(.silent(wasSent: false), into: &actions)
+            guard !others.isEmpty else { return end(.silent(wasSent: false), &context) }
+            find(others.removeFirst(), &context)
+        case .comparing: end(.silent(wasSent: false), &context)
         case .delivering(_, let sent):
-            end(.silent(wasSent: sent >= parts.count), into: &actions)
-        case .cancelling: end(.cancelled, into: &actions)
+            end(.silent(wasSent: sent >= parts.count), &context)
+        case .cancelling: end(.cancelled, &context)
         case .ended: pending = nil
         }
     }
@@ -222,27 +212,27 @@ package struct Configurator: Sendable {
     // MARK: Sending
 
     mutating func say(
-        _ message: PairingMessage, to address: SocketAddress?, at now: BootInstant,
-        into actions: inout [ConfiguratorAction]
+        _ message: PairingMessage, to address: SocketAddress?, _ context: inout ConfiguratorContext
     ) {
         let next = Pending(
             bytes: message.encoded(session: session), address: address,
-            nextAt: now + Configurator.retryInterval, giveUpAt: now + Configurator.silenceLimit)
+            nextAt: context.now + Configurator.retryInterval,
+            giveUpAt: context.now + Configurator.silenceLimit)
         pending = next
-        transmit(next, into: &actions)
+        transmit(next, &context)
     }
 
-    private func transmit(_ pending: Pending, into actions: inout [ConfiguratorAction]) {
+    private func transmit(_ pending: Pending, _ context: inout ConfiguratorContext) {
         if let address = pending.address {
-            actions.append(.send(pending.bytes, to: address))
+            context.act(.send(pending.bytes, to: address))
         } else {
-            actions.append(.find(pending.bytes))
+            context.act(.find(pending.bytes))
         }
     }
 
-    mutating func end(_ how: ConfiguratorResult, into actions: inout [ConfiguratorAction]) {
+    mutating func end(_ how: ConfiguratorResult, _ context: inout ConfiguratorContext) {
         stage = .ended
         pending = nil
-        actions.append(.end(how))
+        context.act(.end(how))
     }
 }

@@ -7,10 +7,12 @@ package enum EnrolleeAction: Sendable {
     case send([UInt8], to: SocketAddress)
     /// Display on the new machine's screen.
     case show(EnrolleeEvent)
-    /// Store the package atomically, then call ``Enrollee/stored(problem:at:into:)``.
+    /// Store the package atomically, then call ``Enrollee/stored(problem:_:)``.
     case store(PairingPackage, from: SocketAddress)
     case end(EnrolleeResult)
 }
+
+package typealias EnrolleeContext = CoreContext<BootInstant, EnrolleeAction>
 
 /// An event to show to the user of the new machine.
 package enum EnrolleeEvent: Hashable, Sendable {
@@ -95,7 +97,7 @@ package struct Enrollee: Sendable {
         expiry = now + validity
     }
 
-    /// When ``timeout(at:into:)`` is due.
+    /// When ``timeout(_:)`` is due.
     package var deadline: BootInstant? {
         switch phase {
         case .open: acceptedSession.flatMap { sessions[$0] }.map(silence) ?? expiry
@@ -109,15 +111,14 @@ package struct Enrollee: Sendable {
     }
 
     package mutating func receive(
-        _ bytes: [UInt8], from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [EnrolleeAction]
+        _ bytes: [UInt8], from source: SocketAddress, _ context: inout EnrolleeContext
     ) {
         guard let (name, message) = try? PairingMessage.decode(bytes) else { return }
         switch message {
         case .find(let locator):
             guard case .open = phase, constantTimeEquals(locator, code.locator) else { return }
-            let offer = offer(to: name, at: now, random: &random)
-            actions.append(.send(offer.encoded(session: name), to: source))
+            let offer = offer(to: name, at: context.now, random: &context.random)
+            context.act(.send(offer.encoded(session: name), to: source))
         case .share(let share):
             guard case .open = phase, var session = sessions[name],
                 session.peerShare == nil || session.peerShare == share
@@ -126,13 +127,13 @@ package struct Enrollee: Sendable {
                 guard let keys = session.exchange.keys(with: share) else { return }
                 session.keys = keys
                 session.peerShare = share
-                session.heardAt = now
+                session.heardAt = context.now
                 sessions[name] = session
             }
             let reveal = PairingMessage.reveal(session.exchange.share)
-            actions.append(.send(reveal.encoded(session: name), to: source))
+            context.act(.send(reveal.encoded(session: name), to: source))
         case .request(let number, let sealed):
-            receive(request: number, sealed, in: name, from: source, at: now, into: &actions)
+            receive(request: number, sealed, in: name, from: source, &context)
         case .offer, .reveal, .answer, .refusal: return
         }
     }

@@ -13,47 +13,36 @@ extension TunnelDevice {
     /// Handles a handshake datagram. A rejected one changes only the load meter and, if a cookie
     /// reply is sent, the cookie secret.
     package mutating func receive(
-        _ datagram: [UInt8], from source: SocketAddress, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ datagram: [UInt8], from source: SocketAddress, _ context: inout TunnelContext
     ) {
         let reason: HandshakeDropReason?
         switch datagram.messageType {
         case .initiation:
-            reason = receiveInitiation(
-                datagram, suite: .chaCha20Poly1305, from: source, at: now, random: &random,
-                into: &actions)
+            reason = receiveInitiation(datagram, suite: .chaCha20Poly1305, from: source, &context)
         case .initiationAES:
-            reason = receiveInitiation(
-                datagram, suite: .aes256GCM, from: source, at: now, random: &random,
-                into: &actions)
+            reason = receiveInitiation(datagram, suite: .aes256GCM, from: source, &context)
         case .response:
-            reason = receiveResponse(
-                datagram, suite: .chaCha20Poly1305, from: source, at: now, random: &random,
-                into: &actions)
+            reason = receiveResponse(datagram, suite: .chaCha20Poly1305, from: source, &context)
         case .responseAES:
-            reason = receiveResponse(
-                datagram, suite: .aes256GCM, from: source, at: now, random: &random,
-                into: &actions)
+            reason = receiveResponse(datagram, suite: .aes256GCM, from: source, &context)
         case .cookieReply:
-            reason = receiveCookieReply(datagram, at: now)
+            reason = receiveCookieReply(datagram, at: context.now)
         case nil:
             reason = .malformed
         }
-        if let reason { actions.append(.dropped(reason)) }
+        if let reason { context.act(.dropped(reason)) }
     }
 
     private mutating func receiveInitiation(
-        _ datagram: [UInt8], suite: PacketSuite, from source: SocketAddress, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ datagram: [UInt8], suite: PacketSuite, from source: SocketAddress,
+        _ context: inout TunnelContext
     ) -> HandshakeDropReason? {
+        let now = context.now
         guard let message = try? InitiationMessage(datagram, suite: suite) else {
             return .malformed
         }
         guard authenticator.hasValidMAC1(datagram) else { return .wrongMAC1 }
-        if let refusal = rejectUnderLoad(
-            datagram, sender: message.sender, from: source, at: now, random: &random,
-            into: &actions)
-        {
+        if let refusal = rejectUnderLoad(datagram, sender: message.sender, from: source, &context) {
             return refusal
         }
         guard
@@ -74,7 +63,7 @@ extension TunnelDevice {
         {
             return .tooFrequent
         }
-        let ephemeral = StaticPrivateKey(SecretBytes(random.bytes32()))
+        let ephemeral = StaticPrivateKey(SecretBytes(context.random.bytes32()))
         guard
             let answer = handshake.respond(
                 ephemeral: ephemeral, presharedKey: peer.configuration.presharedKey, payload: [])
@@ -83,28 +72,28 @@ extension TunnelDevice {
         peer.greatestTimestamp = stamp
         peer.lastInitiationReceived = now.boot
         let established = establish(
-            for: peer, localIndex: makeIndex(for: peer, random: &random),
+            for: peer, localIndex: makeIndex(for: peer, random: &context.random),
             remoteIndex: message.sender, keys: answer.keys, isInitiator: false, at: now,
-            random: &random)
-        if let unused = peer.next { forget(unused, of: peer, into: &actions) }
+            random: &context.random)
+        if let unused = peer.next { forget(unused, of: peer, into: &context.actions) }
         peer.next = established
         peer.nextEndpoint = source
         if peer.endpoint == nil {
             peer.endpoint = source
-            actions.append(.endpointChanged(peer.configuration.publicKey, source))
+            context.act(.endpointChanged(peer.configuration.publicKey, source))
         }
-        actions.append(.installSession(peer.configuration.publicKey, established.session))
+        context.act(.installSession(peer.configuration.publicKey, established.session))
         let response = ResponseMessage(
             suite: suite, sender: established.localIndex, receiver: message.sender,
             ephemeral: ephemeral.publicKey, sealedEmpty: answer.sealedPayload)
-        send(response.encode(), to: source, by: &peer, at: now, into: &actions)
+        send(response.encode(), to: source, by: &peer, &context)
         store(peer, at: now)
         return nil
     }
 
     private mutating func receiveResponse(
-        _ datagram: [UInt8], suite: PacketSuite, from source: SocketAddress, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ datagram: [UInt8], suite: PacketSuite, from source: SocketAddress,
+        _ context: inout TunnelContext
     ) -> HandshakeDropReason? {
         guard let message = try? ResponseMessage(datagram, suite: suite) else {
             return .malformed
@@ -114,10 +103,7 @@ extension TunnelDevice {
             let pending = peer.pending, pending.localIndex == message.receiver
         else { return .unknownIndex }
         guard pending.suite == suite else { return .wrongSuite }
-        if let refusal = rejectUnderLoad(
-            datagram, sender: message.sender, from: source, at: now, random: &random,
-            into: &actions)
-        {
+        if let refusal = rejectUnderLoad(datagram, sender: message.sender, from: source, &context) {
             return refusal
         }
         guard
@@ -128,23 +114,23 @@ extension TunnelDevice {
 
         let established = establish(
             for: peer, localIndex: pending.localIndex, remoteIndex: message.sender,
-            keys: result.keys, isInitiator: true, at: now, random: &random)
+            keys: result.keys, isInitiator: true, at: context.now, random: &context.random)
         peer.pending = nil
         if peer.endpoint != source {
             peer.endpoint = source
-            actions.append(.endpointChanged(key, source))
+            context.act(.endpointChanged(key, source))
         }
         let replaced = [peer.current, peer.next].compactMap { $0 }
         peer.current = established
         peer.next = nil
         peer.nextEndpoint = nil
-        actions.append(.installSession(key, established.session))
-        actions.append(.useSession(key, established.session))
-        for old in replaced { retire(old, of: &peer, into: &actions) }
-        handshakeCompleted(&peer, at: now)
+        context.act(.installSession(key, established.session))
+        context.act(.useSession(key, established.session))
+        for old in replaced { retire(old, of: &peer, &context) }
+        handshakeCompleted(&peer, at: context.now)
         // Confirm the session: the responder cannot send until it has received a packet on it.
-        sendKeepalive(to: peer, at: now, into: &actions)
-        store(peer, at: now)
+        sendKeepalive(to: peer, &context)
+        store(peer, at: context.now)
         return nil
     }
 
@@ -166,9 +152,10 @@ extension TunnelDevice {
 
     /// Counts the message and, under load, requires a cookie and applies the per-source rate limit.
     private mutating func rejectUnderLoad(
-        _ datagram: [UInt8], sender: UInt32, from source: SocketAddress, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ datagram: [UInt8], sender: UInt32, from source: SocketAddress,
+        _ context: inout TunnelContext
     ) -> HandshakeDropReason? {
+        let now = context.now
         load.count(at: now.boot)
         guard load.isUnderLoad(at: now.boot) else { return nil }
         if cookieChecker.hasValidMAC2(datagram, from: source, at: now.boot) {
@@ -176,8 +163,8 @@ extension TunnelDevice {
         }
         let reply = cookieChecker.reply(
             to: datagram, sender: sender, from: source, key: authenticator.cookieKey,
-            at: now.boot, random: &random)
-        actions.append(.send(datagram: reply, to: source))
+            at: now.boot, random: &context.random)
+        context.act(.send(datagram: reply, to: source))
         return .cookieRequired
     }
 }

@@ -7,20 +7,20 @@ extension TunnelDevice {
     /// nonces. Peers that had one get a new initiation.
     ///
     /// - Parameter random: must have been reseeded since the copy was made.
-    package mutating func discardSessions(
-        at now: Now, random: inout SeededGenerator, into actions: inout [TunnelAction]
-    ) {
+    package mutating func discardSessions(_ context: inout TunnelContext) {
         for key in order {
             guard var peer = peers[key], !peer.sessions.isEmpty || peer.attempt != nil else {
                 continue
             }
-            for established in peer.sessions { forget(established, of: peer, into: &actions) }
+            for established in peer.sessions {
+                forget(established, of: peer, into: &context.actions)
+            }
             forgetPending(&peer)
             (peer.current, peer.next, peer.nextEndpoint) = (nil, nil, nil)
             peer.retired = []
             peer.attempt = TunnelPeer.Attempt(
-                startedAt: now.boot, nextSend: now.boot, usesFastRetransmit: true)
-            continueAttempt(&peer, at: now, random: &random, into: &actions)
+                startedAt: context.now.boot, nextSend: context.now.boot, usesFastRetransmit: true)
+            continueAttempt(&peer, &context)
             store(peer)
         }
     }
@@ -54,12 +54,11 @@ extension TunnelDevice {
     /// Keeps a replaced session for packets still in flight, and drops the oldest if there are too
     /// many.
     mutating func retire(
-        _ established: EstablishedSession, of peer: inout TunnelPeer,
-        into actions: inout [TunnelAction]
+        _ established: EstablishedSession, of peer: inout TunnelPeer, _ context: inout TunnelContext
     ) {
         peer.retired.insert(established, at: 0)
         while peer.retired.count > TunnelPeer.maximumRetired {
-            forget(peer.retired.removeLast(), of: peer, into: &actions)
+            forget(peer.retired.removeLast(), of: peer, into: &context.actions)
         }
     }
 
@@ -88,22 +87,20 @@ extension TunnelDevice {
 
     /// Sends a handshake message with mac1 and mac2 appended.
     func send(
-        _ body: [UInt8], to endpoint: SocketAddress, by peer: inout TunnelPeer, at now: Now,
-        into actions: inout [TunnelAction]
+        _ body: [UInt8], to endpoint: SocketAddress, by peer: inout TunnelPeer,
+        _ context: inout TunnelContext
     ) {
-        let cookie = peer.cookies.cookie(at: now.boot)
+        let cookie = peer.cookies.cookie(at: context.now.boot)
         let (datagram, mac1) = peer.authenticator.complete(body, cookie: cookie)
         peer.cookies.sent(mac1: mac1)
-        actions.append(.send(datagram: datagram, to: endpoint))
+        context.act(.send(datagram: datagram, to: endpoint))
     }
 
-    func sendKeepalive(
-        to peer: TunnelPeer, at now: Now, into actions: inout [TunnelAction]
-    ) {
+    func sendKeepalive(to peer: TunnelPeer, _ context: inout TunnelContext) {
         guard let endpoint = peer.endpoint,
-            let datagram = peer.current?.session.seal([], at: now.boot)
+            let datagram = peer.current?.session.seal([], at: context.now.boot)
         else { return }
-        actions.append(.send(datagram: datagram, to: endpoint))
+        context.act(.send(datagram: datagram, to: endpoint))
     }
 
     /// Stores a modified peer and advances the deadline if needed.

@@ -22,7 +22,7 @@ package struct TunnelDevice: Sendable {
     var cookieChecker = CookieChecker()
     var load: HandshakeLoad
 
-    /// When to call ``timeout(at:random:into:)`` next. While any session exists, this is at most
+    /// When to call ``timeout(_:)`` next. While any session exists, this is at most
     /// one second after the last call.
     package internal(set) var deadline: BootInstant?
 
@@ -116,31 +116,31 @@ package struct TunnelDevice: Sendable {
     ///   so, initiations are retransmitted early (``HandshakePolicy/fastRetransmitDelays``). Otherwise the
     ///   standard WireGuard timers apply.
     package mutating func connect(
-        _ key: StaticPublicKey, isPathVerified: Bool = false, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ key: StaticPublicKey, isPathVerified: Bool = false, _ context: inout TunnelContext
     ) {
         guard var peer = peers[key] else { return }
         guard peer.attempt == nil else {
             if isPathVerified { enableFastRetransmit(&peer) }
             return
         }
-        if let current = peer.current, now.boot < current.expiresAt, !current.wantsRekey { return }
-        beginAttempt(&peer, at: now)
+        if let current = peer.current, context.now.boot < current.expiresAt, !current.wantsRekey {
+            return
+        }
+        beginAttempt(&peer, at: context.now)
         peer.attempt?.usesFastRetransmit = isPathVerified
-        continueAttempt(&peer, at: now, random: &random, into: &actions)
+        continueAttempt(&peer, &context)
         store(peer)
     }
 
     /// Replaces a session that the peer lost at `time`. WireGuard itself would notice after 15 s.
     package mutating func reconnect(
-        _ key: StaticPublicKey, ifOlderThan time: BootInstant, at now: Now,
-        random: inout SeededGenerator, into actions: inout [TunnelAction]
+        _ key: StaticPublicKey, ifOlderThan time: BootInstant, _ context: inout TunnelContext
     ) {
         guard var peer = peers[key], peer.attempt == nil, let last = peer.lastHandshake, last < time
         else { return }
-        beginAttempt(&peer, at: now)
+        beginAttempt(&peer, at: context.now)
         peer.attempt?.usesFastRetransmit = true
-        continueAttempt(&peer, at: now, random: &random, into: &actions)
+        continueAttempt(&peer, &context)
         store(peer)
     }
 
@@ -171,10 +171,7 @@ package struct TunnelDevice: Sendable {
 
     /// Reports that the data plane decrypted the first packet of an unconfirmed session, which
     /// proves to the responder that the initiator has the keys.
-    package mutating func sessionConfirmed(
-        localIndex: UInt32, at now: Now, random: inout SeededGenerator,
-        into actions: inout [TunnelAction]
-    ) {
+    package mutating func sessionConfirmed(localIndex: UInt32, _ context: inout TunnelContext) {
         guard let key = indices[localIndex], var peer = peers[key],
             let next = peer.next, next.localIndex == localIndex
         else { return }
@@ -183,12 +180,12 @@ package struct TunnelDevice: Sendable {
         peer.next = nil
         if let endpoint = peer.nextEndpoint, endpoint != peer.endpoint {
             peer.endpoint = endpoint
-            actions.append(.endpointChanged(key, endpoint))
+            context.act(.endpointChanged(key, endpoint))
         }
         peer.nextEndpoint = nil
-        actions.append(.useSession(key, next.session))
-        if let replaced { retire(replaced, of: &peer, into: &actions) }
-        handshakeCompleted(&peer, at: now)
+        context.act(.useSession(key, next.session))
+        if let replaced { retire(replaced, of: &peer, &context) }
+        handshakeCompleted(&peer, at: context.now)
         store(peer)
     }
 

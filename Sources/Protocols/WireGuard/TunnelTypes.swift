@@ -47,6 +47,8 @@ package enum TunnelAction: Sendable {
     case dropped(HandshakeDropReason)
 }
 
+package typealias TunnelContext = CoreContext<Now, TunnelAction>
+
 /// Why a handshake datagram was dropped. The only reply ever sent to one is a cookie reply.
 package enum HandshakeDropReason: Hashable, Sendable, CaseIterable {
     /// The type, length or reserved bytes are invalid.

@@ -1,8 +1,8 @@
-import Proxy
 import LinuxIO
 import MeshBase
 import NetAddress
 import PathDiscovery
+import Proxy
 import Transport
 
 /// A TCP connection that carries datagrams to and from a ``LoopbackSocket``.

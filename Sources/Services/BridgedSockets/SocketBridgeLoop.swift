@@ -23,7 +23,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
     private var extraSockets: [UInt32: ExtraSocket] = [:]
     /// When to try again to listen on a port that another program has.
     private var listenRetryAt: BootInstant?
-    private var strangers = UnauthenticatedRateLimiter()
+    private var nonMembers = UnauthenticatedRateLimiter()
     private var random = SeededGenerator(seed: .random(in: 0...UInt64.max))
     private lazy var clientContext = TLSAnonymousContext(isServer: false)
     private lazy var serverContext = TLSAnonymousContext(isServer: true)
@@ -106,7 +106,7 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
         case .stream(let stream):
             finishConnecting(stream, at: now)
             if event.canRead || event.hasFailed, stream.isConnected {
-                stream.receive(at: now) { strangers.admits($0, at: now, random: &random) }
+                stream.receive(at: now) { nonMembers.admits($0, at: now, random: &random) }
             }
             flushOrClose(stream, at: now)
         case .streamBridge(let stream):
@@ -168,10 +168,10 @@ final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
     }
 
     func accept(_ socket: StreamSocket, from remote: SocketAddress, for isTLS: Bool) {
-        let strangers = streams.values.filter { !$0.isProven }
+        let nonMembers = streams.values.filter { !$0.isProven }
         guard bridge.hasRoom, streams.count < SocketBridgeLoop.streamLimit,
-            strangers.count < SocketBridgeLoop.unauthenticatedLimit,
-            strangers.count(where: { $0.remote.ip == remote.ip })
+            nonMembers.count < SocketBridgeLoop.unauthenticatedLimit,
+            nonMembers.count(where: { $0.remote.ip == remote.ip })
                 < SocketBridgeLoop.unauthenticatedPerAddress
         else { return }
         let session = isTLS ? serverContext.flatMap { TLSSession($0) } : nil

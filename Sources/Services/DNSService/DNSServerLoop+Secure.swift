@@ -73,9 +73,9 @@ extension DNSServerLoop {
         if event.canRead || event.hasFailed { upstream.connection.fill() }
         while let reply = upstream.connection.nextMessage() {
             for exchange in upstream.exchanges(of: reply) {
-                resolver.receive(
-                    reply: reply, exchange: exchange, from: upstream.address,
-                    at: SystemClock.boot(), random: &random, into: &actions)
+                resolve(at: SystemClock.boot()) {
+                    $0.receive(reply: reply, exchange: exchange, from: upstream.address, &$1)
+                }
             }
             carryOut()
         }

@@ -47,9 +47,9 @@ extension DNSServerLoop {
             guard exchanges[exchange] != nil else { return }
             switch socket.receive() {
             case .datagram(let datagram):
-                resolver.receive(
-                    reply: datagram.bytes, exchange: exchange, from: upstream,
-                    at: SystemClock.boot(), random: &random, into: &actions)
+                resolve(at: SystemClock.boot()) {
+                    $0.receive(reply: datagram.bytes, exchange: exchange, from: upstream, &$1)
+                }
                 carryOut()
             case .failed: return fail(exchange)
             case .nothing: return
@@ -64,16 +64,15 @@ extension DNSServerLoop {
         if event.canWrite { connection.flush(with: loop.poller) }
         if event.canRead || event.hasFailed { connection.fill() }
         while exchanges[exchange] != nil, let reply = connection.nextMessage() {
-            resolver.receive(
-                reply: reply, exchange: exchange, from: upstream, at: SystemClock.boot(),
-                random: &random, into: &actions)
+            resolve(at: SystemClock.boot()) {
+                $0.receive(reply: reply, exchange: exchange, from: upstream, &$1)
+            }
             carryOut()
         }
         if exchanges[exchange] != nil, !connection.isOpen { fail(exchange) }
     }
 
     func fail(_ exchange: UInt64) {
-        resolver.exchangeFailed(
-            exchange, at: SystemClock.boot(), random: &random, into: &actions)
+        resolve(at: SystemClock.boot()) { $0.exchangeFailed(exchange, &$1) }
     }
 }

@@ -70,7 +70,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
 
     func advance(to now: BootInstant) -> BootInstant? {
         if let deadline = resolver.deadline, deadline <= now {
-            resolver.timeout(at: now, random: &random, into: &actions)
+            resolve(at: now) { $0.timeout(&$1) }
         }
         for upstream in secureUpstreams.values where upstream.isIdle(at: now) { close(upstream) }
         for client in clients.values where client.idleDeadline <= now { close(client) }
@@ -219,8 +219,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
                 batch.copy(index, into: &query)
                 let client = DNSClient(
                     address: batch.source(of: index), transport: .udp, channel: token)
-                resolver.receive(
-                    query: query, from: client, at: now, random: &random, into: &actions)
+                resolve(at: now) { $0.receive(query: query, from: client, &$1) }
                 carryOut()
             }
             batched = nil
@@ -235,9 +234,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
             let client = DNSClient(
                 address: datagram.source, transport: .udp, channel: token,
                 local: datagram.destination)
-            resolver.receive(
-                query: datagram.bytes, from: client, at: SystemClock.boot(), random: &random,
-                into: &actions)
+            resolve(at: SystemClock.boot()) { $0.receive(query: datagram.bytes, from: client, &$1) }
             carryOut()
         }
     }
@@ -264,8 +261,7 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
                 address: connection.peer, transport: .tcp, channel: event.token)
             connection.outstanding += 1
             let before = actions.count
-            resolver.receive(
-                query: query, from: client, at: now, random: &random, into: &actions)
+            resolve(at: now) { $0.receive(query: query, from: client, &$1) }
             // Dropped messages do not reset the idle timer.
             if case .dropped? = actions.dropFirst(before).first {
                 connection.outstanding -= 1
@@ -288,6 +284,11 @@ final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     }
 
     // MARK: Actions
+
+    /// Passes an input to the resolver. ``carryOut()`` performs its actions.
+    func resolve(at now: BootInstant, _ input: (inout Resolver, inout ResolverContext) -> Void) {
+        withCoreContext(at: now, random: &random, into: &actions) { input(&resolver, &$0) }
+    }
 
     func carryOut() {
         // Opening a socket may fail and add further actions.

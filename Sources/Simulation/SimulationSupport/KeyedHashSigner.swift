@@ -1,9 +1,9 @@
-import Consensus
 import MeshBase
+import Voting
 
 /// A keyed hash that replaces Ed25519 in simulations of the state machines. Any instance can verify
 /// it. It is a hundred times faster, and simulated nodes do not forge signatures.
-package struct KeyedHashSigner: FoundingSigner {
+package struct KeyedHashSigner: VoteSigner {
     package let node: NodeID
 
     package init(node: NodeID) {

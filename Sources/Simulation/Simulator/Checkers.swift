@@ -1,9 +1,9 @@
-import WireGuard
-import ClusterPlan
+import ClusterModel
 import Ledger
 import MeshBase
 import MeshNode
 import NetAddress
+import WireGuard
 
 /// The safety invariants, which must always hold. I1 to I7 are defined in
 /// docs/development/protocols/founding.md.
@@ -60,7 +60,7 @@ extension Simulation {
     private func checkFounderAgreement() {
         var founders: [UInt32: Set<NodeID>] = [:]
         for machine in machines {
-            guard let view = machine.withNode({ $0.cluster.founding.view }) else { continue }
+            guard let view = machine.withNode({ $0.cluster.bootstrapping.view }) else { continue }
             if let ready = view.ready,
                 !datastores.mayHaveRival(
                     ClusterIdentity(generation: view.generation, caHash: ready.caHash))
@@ -87,7 +87,7 @@ extension Simulation {
         var uncertified = 0
         for machine in machines where machine.host.isRunning {
             switch machine.disk.datastore {
-            case .founding(let cluster) where datastores.isSuperseded(cluster),
+            case .bootstrapping(let cluster) where datastores.isSuperseded(cluster),
                 .server(let cluster) where datastores.isSuperseded(cluster),
                 .agent(let cluster) where datastores.isSuperseded(cluster):
                 continue
@@ -95,7 +95,7 @@ extension Simulation {
                 continue
             case .none, .retired, .foreign:
                 report("\(machine.name) runs a datastore without data")
-            case .founding(let cluster):
+            case .bootstrapping(let cluster):
                 guard machine.clock.local(now) < machine.host.deadline else { continue }
                 uncertified += 1
                 running.insert(cluster)
@@ -118,7 +118,7 @@ extension Simulation {
 
     /// I2: a host command must be valid at the moment the node issues it.
     func checkHostCommand(_ command: HostCommand, of machine: SimulatedMachine) {
-        guard let view = machine.withNode({ $0.cluster.founding.view }) else { return }
+        guard let view = machine.withNode({ $0.cluster.bootstrapping.view }) else { return }
         switch command {
         case .found(_, let generation, let deadline, _):
             if view.claimCertificate == nil || !view.isOwner || view.generation != generation {
@@ -278,7 +278,7 @@ extension Simulation {
     }
 
     /// Returns the machine's bootstrap logs, one for each run of its node.
-    package func foundingLogs(of index: Int) -> [String] { machines[index].foundingLogs }
+    package func bootstrapLogs(of index: Int) -> [String] { machines[index].bootstrapLogs }
 
     /// `nil` while the machine is down.
     package func nodeID(of index: Int) -> NodeID? { machines[index].id }

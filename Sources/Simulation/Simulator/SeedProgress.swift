@@ -38,7 +38,7 @@ package struct SeedProgress: Hashable, Sendable {
         let numbers = [
             next, UInt64(outcomes.count), UInt64(outcomes.reduce(0) { $0 + $1.events }),
             UInt64(outcomes.count { $0.isDecided }),
-            UInt64(outcomes.count { kind == .crowds ? $0.separateFoundings != nil : $0.isWhole }),
+            UInt64(outcomes.count { kind == .crowds ? $0.separateBootstraps != nil : $0.isWhole }),
             UInt64(broken.count),
         ]
         add(line: numbers + broken)

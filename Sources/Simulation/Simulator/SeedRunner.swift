@@ -2,8 +2,8 @@ import MeshBase
 
 /// The kinds of seeded simulation.
 package enum SimulationKind: String, CaseIterable, Sendable {
-    /// ``FoundingSimulation``
-    case founding
+    /// ``BootstrapSimulation``
+    case bootstrapping = "founding"
     /// The same, with up to four times as many machines as the policy expects.
     case crowds
     /// ``LeaseSimulation``
@@ -24,16 +24,16 @@ package struct SimulationOutcome: Hashable, Sendable {
     /// For bootstrap simulations, whether all members joined the datastore.
     package var isWhole = false
     /// Set if two groups that could not know of each other each bootstrapped a cluster.
-    package var separateFoundings: String?
+    package var separateBootstraps: String?
 }
 
 /// Runs one simulation for each seed in a range.
 package enum SeedRunner {
     package static func outcome(of kind: SimulationKind, seed: UInt64) -> SimulationOutcome {
         switch kind {
-        case .founding, .crowds:
-            let scenario: FoundingScenario = kind == .crowds ? .crowded(seed) : .varied(seed)
-            let world = FoundingSimulation(scenario: scenario, seed: seed)
+        case .bootstrapping, .crowds:
+            let scenario: BootstrapScenario = kind == .crowds ? .crowded(seed) : .varied(seed)
+            let world = BootstrapSimulation(scenario: scenario, seed: seed)
             world.run()
             return world.outcome
         case .leases:
@@ -64,10 +64,10 @@ package enum SeedRunner {
     }
 }
 
-extension FoundingSimulation {
+extension BootstrapSimulation {
     package var outcome: SimulationOutcome {
         SimulationOutcome(
             seed: seed, violation: violation, events: eventCount, isDecided: decidedAt != nil,
-            isWhole: isComplete, separateFoundings: checker.separateFoundings)
+            isWhole: isComplete, separateBootstraps: checker.separateBootstraps)
     }
 }

@@ -72,11 +72,15 @@ extension Simulation {
         guard !chance(uplink.loss) else { return }
         after(random.duration(in: Self.dhtDelay) + uplink.delay) { world in
             var actions: [DHTAction] = []
-            peer.node?.receive(
-                bytes, from: source, at: world.now, random: &world.random, into: &actions)
+            withCoreContext(at: world.dhtTime, random: &world.random, into: &actions) {
+                peer.node?.receive(bytes, from: source, &$0)
+            }
             world.carryOut(actions, of: peer)
         }
     }
+
+    /// A DHT node reads only the boot clock.
+    private var dhtTime: Now { Now(boot: now, wall: WallTime(seconds: 0)) }
 
     private func carryOut(_ actions: [DHTAction], of peer: SimulatedDHTNode) {
         for case .send(let bytes, let target, _) in actions {
@@ -94,7 +98,9 @@ extension Simulation {
         after(time - now) { world in
             guard peer.wakeAt == time else { return }
             var actions: [DHTAction] = []
-            peer.node?.timeout(at: world.now, random: &world.random, into: &actions)
+            withCoreContext(at: world.dhtTime, random: &world.random, into: &actions) {
+                peer.node?.timeout(&$0)
+            }
             world.carryOut(actions, of: peer)
         }
     }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import MeshBase
 import NetAddress
@@ -155,7 +155,7 @@ package struct SimulatedDatastores {
             }
             return .leaderMoved
         case .release(let cluster):
-            guard case .founding(cluster) = data else { return nil }
+            guard case .bootstrapping(cluster) = data else { return nil }
             clusters[cluster]?.isReleased = true
             (data, forgotten) = (.server(cluster), lost)
             histories.add(node, to: SimulatedHistories.History(cluster: cluster))
@@ -267,11 +267,11 @@ package struct SimulatedDatastores {
         data: inout LocalDatastore, isRunning: inout Bool, random: inout SeededGenerator
     ) -> HostReport {
         switch data {
-        case .founding(let known) where known.generation == generation:
+        case .bootstrapping(let known) where known.generation == generation:
             isRunning = true
             return .founded(known, facts: facts(of: known))
-        case .founding, .server, .agent, .retired, .foreign:
-            return .foundingFailed(generation: generation, reason: "other data is on the disk")
+        case .bootstrapping, .server, .agent, .retired, .foreign:
+            return .bootstrapFailed(generation: generation, reason: "other data is on the disk")
         case .none:
             break
         }
@@ -280,14 +280,14 @@ package struct SimulatedDatastores {
         founded.members.append(member(identity))
         clusters[cluster] = founded
         known.insert(node)
-        data = .founding(cluster)
+        data = .bootstrapping(cluster)
         isRunning = true
         return .founded(cluster, facts: facts(of: cluster))
     }
 
     /// Returns settings that are unique to the cluster.
-    private func facts(of cluster: ClusterIdentity) -> GenesisFacts {
-        GenesisFacts(settings: cluster.caHash)
+    private func facts(of cluster: ClusterIdentity) -> BootstrapFacts {
+        BootstrapFacts(settings: cluster.caHash)
     }
 
     private mutating func admit(_ admission: Admission, by server: NodeID) -> HostReport {
@@ -374,14 +374,14 @@ package struct SimulatedDatastores {
         case .agent(let cluster):
             isRunning = true
             return .running(cluster, .agent)
-        case .none, .founding, .foreign, .retired:
+        case .none, .bootstrapping, .foreign, .retired:
             return .startFailed(.removed, reason: "nothing to start")
         }
     }
 
     private func observe(_ data: LocalDatastore) -> HostReport {
         switch data {
-        case .founding(let cluster), .server(let cluster), .agent(let cluster):
+        case .bootstrapping(let cluster), .server(let cluster), .agent(let cluster):
             guard let known = clusters[cluster] else { return .unobservable(reason: "unknown") }
             return .observed(
                 Observation(isHealthy: true, members: known.members, agents: known.agents))

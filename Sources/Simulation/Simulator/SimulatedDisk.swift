@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Membership
 import MeshBase
@@ -50,7 +50,7 @@ struct SimulatedDisk {
 
     mutating func write(_ record: DurableRecord, of node: @autoclosure () -> Node?) {
         switch record {
-        case .founding(let bytes): state.founding = bytes
+        case .bootstrapping(let bytes): state.bootstrapping = bytes
         case .leases where isFailing, .leaseVoters where isFailing: break
         case _ where isFailing: unsaved.append(record)
         case .leases(let bytes): state.leases = bytes

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The writes that the fake datastores have acknowledged, and the disks that hold them.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// A machine's command executor. It runs one command at a time, and `stop` interrupts it.
@@ -57,7 +57,7 @@ struct SimulatedHost {
         let reason: FailureCause = "simulated failure"
         switch command {
         case .found(_, let generation, _, _):
-            return .foundingFailed(generation: generation, reason: reason)
+            return .bootstrapFailed(generation: generation, reason: reason)
         case .startJoined, .startAgent, .restartExisting:
             return .startFailed(.transient, reason: reason)
         case .admit(let admission):
@@ -92,7 +92,7 @@ extension Simulation {
                     machine.host.isRunning = false
                 }
                 schedule(
-                    .foundingFailed(generation: generation, reason: "interrupted"), on: machine)
+                    .bootstrapFailed(generation: generation, reason: "interrupted"), on: machine)
             case .startJoined, .startAgent, .restartExisting:
                 schedule(.startFailed(.transient, reason: "interrupted"), on: machine)
             case .admit, .adopt, .inspect, .makeRequest, .probe, .evict, .expel, .retire,
@@ -138,7 +138,7 @@ extension Simulation {
         if case .found(_, let generation, let deadline, _) = command {
             machine.host.deadline = max(machine.host.deadline, deadline)
             guard machine.clock.local(now) < deadline else {
-                return .foundingFailed(generation: generation, reason: "the deadline passed")
+                return .bootstrapFailed(generation: generation, reason: "the deadline passed")
             }
         }
         if command.isProbe, let report = probeApart(node) {

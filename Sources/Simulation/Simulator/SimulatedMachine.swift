@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Membership
 import MeshBase
@@ -69,7 +69,7 @@ final class SimulatedMachine {
     /// The acknowledged user writes on this machine, by key. `nil` means deleted.
     var written: [String: [UInt8]?] = [:]
     /// The bootstrap log of each run. See ``SimulationOptions/keepsLogs``.
-    var foundingLogs: [String] = []
+    var bootstrapLogs: [String] = []
     var keepsLog = false
     /// The origin of the node's keys, as reported at its next start.
     var identityOrigin = IdentityOrigin.generated
@@ -171,8 +171,8 @@ final class SimulatedMachine {
         if token.soleFounder == identity.node {
             configuration.wantedServers = NetworkToken.defaultServerCount
         }
-        configuration.keepsFoundingLog = keepsLog
-        if keepsLog { foundingLogs.append("") }
+        configuration.keepsBootstrapLog = keepsLog
+        if keepsLog { bootstrapLogs.append("") }
         node = Node(
             configuration: configuration,
             restored: disk.restored(configuration.adminLogConfiguration), seed: seed,

@@ -1,4 +1,3 @@
-import ClusterPlan
 import Cryptography
 import MeshBase
 import MeshNode
@@ -183,7 +182,7 @@ extension Simulation {
     }
 
     private func noteClaim(of machine: SimulatedMachine) {
-        guard let view = machine.node?.cluster.founding.view else { return }
+        guard let view = machine.node?.cluster.bootstrapping.view else { return }
         if view.isOwner || view.phase == .claiming { machine.ownedClaim = true }
     }
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import MeshNode
 
@@ -15,7 +15,7 @@ extension Simulation {
     func lacksQuorum(on machine: SimulatedMachine) -> Bool {
         switch machine.disk.datastore {
         case .server(let cluster), .agent(let cluster): lacksQuorum(in: cluster)
-        case .founding: false
+        case .bootstrapping: false
         case .none, .foreign, .retired: lacksQuorum
         }
     }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The leader of the simulated datastore. Partitions have no effect on it.

@@ -185,12 +185,13 @@ extension Simulation {
         var device = TunnelDevice(privateKey: key, lastTimestamp: nil)
         device.setPeer(TunnelPeerConfiguration(publicKey: server, endpoint: machine.address))
         var (requests, results) = ([TunnelAction](), [TunnelAction]())
-        device.connect(server, at: time, random: &random, into: &requests)
+        withCoreContext(at: time, random: &random, into: &requests) { device.connect(server, &$0) }
         for case .send(let initiation, _) in requests {
             let responses = inject(.datagram(initiation, from: address), into: machine.index)
             for case .send(let response, address) in responses {
-                device.receive(
-                    response, from: machine.address, at: time, random: &random, into: &results)
+                withCoreContext(at: time, random: &random, into: &results) {
+                    device.receive(response, from: machine.address, &$0)
+                }
             }
         }
         for case .useSession(_, let session) in results {

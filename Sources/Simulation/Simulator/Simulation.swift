@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import DNS
 import MeshBase
@@ -300,7 +300,7 @@ package final class Simulation {
             case .socket(let command):
                 execute(command, of: machine)
             case .record(let lines):
-                machine.foundingLogs[machine.foundingLogs.count - 1] += lines
+                machine.bootstrapLogs[machine.bootstrapLogs.count - 1] += lines
             case .addressesChanged, .namesChanged, .gateway, .resolvePeers:
                 break
             }

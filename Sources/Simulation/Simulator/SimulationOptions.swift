@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import MeshBase
 import MeshNode
@@ -10,7 +10,7 @@ package struct SimulationOptions: Sendable {
     package var seed: UInt64
     package var machines: Int
     /// The token's bootstrap policy, or `nil` for a mesh without a cluster.
-    package var policy: GenesisPolicy?
+    package var policy: BootstrapPolicy?
     /// Whether the token designates the first machine as the founder, as `token new` does.
     /// Overrides ``policy``.
     package var namesFounder = false
@@ -92,7 +92,7 @@ package struct SimulationOptions: Sendable {
 
     static let traceLimit = 20_000
 
-    package init(seed: UInt64, machines: Int, policy: GenesisPolicy? = nil) {
+    package init(seed: UInt64, machines: Int, policy: BootstrapPolicy? = nil) {
         self.seed = seed
         self.machines = machines
         self.policy = policy

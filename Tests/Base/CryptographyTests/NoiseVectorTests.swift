@@ -145,7 +145,9 @@ struct NoiseVectorTests {
         var actions: [TunnelAction] = []
         let now = Now(boot: BootInstant(nanoseconds: 1), wall: WallTime(seconds: 0))
         let source = try #require(SocketAddress("192.0.2.1:1"))
-        device.receive(datagram, from: source, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            device.receive(datagram, from: source, &$0)
+        }
         let response = actions.compactMap { action -> [UInt8]? in
             if case .send(let bytes, source) = action { bytes } else { nil }
         }

@@ -1,6 +1,6 @@
-import MeshBase
 import AdminLog
 import Administration
+import MeshBase
 import Operations
 import PolicyFile
 import Testing

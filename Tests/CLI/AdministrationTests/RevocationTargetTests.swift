@@ -1,7 +1,7 @@
-import MeshBase
-import Cryptography
 import AdminLog
 import Administration
+import Cryptography
+import MeshBase
 import Operations
 import ProcessSupport
 import Testing

@@ -1,7 +1,7 @@
 import Foundation
-import NodeClient
 import MeshBase
 import MeshNode
+import NodeClient
 import Operations
 import Testing
 

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Daemon
 import Foundation
 import Logging
@@ -14,7 +14,7 @@ final class InstalledTokenTests {
 
     init() throws {
         var (request, random) = (TokenRequest(), SeededGenerator(seed: 1))
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         token = try NetworkToken.make(request, random: &random).token
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)

@@ -1,10 +1,10 @@
-import MeshBase
 import Configuration
 import Daemon
 import Foundation
 import HTTPAPI
 import Kairos
 import Logging
+import MeshBase
 import Operations
 import ProcessSupport
 import Storage

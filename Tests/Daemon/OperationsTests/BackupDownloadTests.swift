@@ -1,5 +1,5 @@
 import AccessPolicy
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import Operations
 import Runtime

@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import Configuration
 import HTTPAPI
 import HostNetwork

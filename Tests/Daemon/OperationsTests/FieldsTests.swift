@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Foundation
 import HTTPAPI
 import MeshBase
@@ -14,7 +14,7 @@ struct FieldsTests {
     private static let status: NodeStatus? = {
         let world = Simulation(
             options: SimulationOptions(
-                seed: 7, machines: 3, policy: GenesisPolicy(voterLimit: 3, servers: 3)))
+                seed: 7, machines: 3, policy: BootstrapPolicy(voterLimit: 3, servers: 3)))
         world.run(until: world.now + .seconds(300)) { world in
             (0..<3).allSatisfy { index in
                 guard let status = world.status(of: index) else { return false }

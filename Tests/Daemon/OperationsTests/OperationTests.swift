@@ -1,8 +1,8 @@
 import AdminLog
-import Consensus
 import Cryptography
 import Foundation
 import HTTPAPI
+import Leases
 import MeshBase
 import Operations
 import Testing

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Foundation
 import Runtime
 import Storage

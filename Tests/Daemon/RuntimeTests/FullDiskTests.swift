@@ -23,7 +23,7 @@ struct FullDiskTests {
                 let store = try open(location, disk)
                 store.append([[1]])
                 disk.room = .inPlaceOnly
-                try store.write(.founding([7]))
+                try store.write(.bootstrapping([7]))
                 try store.write(.leases([8]))
                 try store.write(.leaseVoters([9]))
                 try store.write(.peerCache([10]))
@@ -36,7 +36,7 @@ struct FullDiskTests {
             do {
                 let killed = try open(location, disk)
                 #expect(killed.savesVotes && killed.notes.isEmpty)
-                #expect(killed.restored.founding == [7] && killed.restored.leases == [8])
+                #expect(killed.restored.bootstrapping == [7] && killed.restored.leases == [8])
                 #expect(killed.restored.ledgerEntries == [[1]])
                 killed.append([[2]])
                 try killed.write(.peerCache([11]))
@@ -57,20 +57,20 @@ struct FullDiskTests {
         try withState { disk, location in
             do {
                 let store = try open(location, disk)
-                try store.write(.founding([7]))
+                try store.write(.bootstrapping([7]))
                 disk.room = .none
-                #expect(throws: StorageError.self) { try store.write(.founding([8])) }
+                #expect(throws: StorageError.self) { try store.write(.bootstrapping([8])) }
             }
             do {
                 let store = try open(location, disk)
                 #expect(!store.savesVotes && !store.hasLostVotes && store.notes.count == 1)
-                #expect(store.restored.founding == [7])
-                try store.write(.founding([9]))
+                #expect(store.restored.bootstrapping == [7])
+                try store.write(.bootstrapping([9]))
                 try store.write(.leases([9]))
             }
             disk.room = .enough
             let store = try open(location, disk)
-            #expect(store.savesVotes && store.restored.founding == [7])
+            #expect(store.savesVotes && store.restored.bootstrapping == [7])
         }
     }
 }

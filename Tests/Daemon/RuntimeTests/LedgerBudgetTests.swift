@@ -20,10 +20,9 @@ struct LedgerBudgetTests {
             at: .zero)
         var random = SeededGenerator(seed: 1)
         var actions: [LedgerAction] = []
-        return try ledger.put(
-            bucket: "members", key: "certificate", value: [value], at: .zero, random: &random,
-            into: &actions
-        ).encode()
+        return try withCoreContext(at: .zero, random: &random, into: &actions) {
+            try ledger.put(bucket: "members", key: "certificate", value: [value], &$0)
+        }.encode()
     }
 
     /// Runs `body` on a store with an exhausted budget, and returns the entries that the next start

@@ -1,6 +1,6 @@
-import ClusterPlan
+import Bootstrap
+import ClusterModel
 import Configuration
-import Consensus
 import Foundation
 import Logging
 import MeshBase
@@ -18,7 +18,7 @@ struct LiveOptionsTests {
         let directory = NSTemporaryDirectory() + "options-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: directory) }
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         let token = try NetworkToken.make(request, random: &random).token
         var options = DaemonOptions(hostname: "a")

@@ -1,6 +1,6 @@
-import ClusterPlan
+import Bootstrap
+import ClusterModel
 import Configuration
-import Consensus
 import Foundation
 import LinuxIO
 import Logging
@@ -23,7 +23,7 @@ struct MissingPartsTests {
         let directory = NSTemporaryDirectory() + "parts-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: directory) }
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 1)
+        request.policy = BootstrapPolicy(voterLimit: 1)
         var random = SeededGenerator(seed: 1)
         let token = try NetworkToken.make(request, random: &random).token
         var options = DaemonOptions(hostname: "a")
@@ -66,7 +66,7 @@ struct MissingPartsTests {
         let squatter = try StreamListener(boundTo: SocketAddress(ip: .v4(0x7F00_0001), port: 0))
         try await withNode { options in
             options.dns = .address(squatter.localAddress)
-            options.foundingLog = (options.stateDirectory ?? "") + "/missing/log"
+            options.bootstrapLog = (options.stateDirectory ?? "") + "/missing/log"
         } body: { runtime, _ in
             let codes = await runtime.status().problems.map(\.code)
             #expect(codes == ["bootstrap-log-unavailable", "dns-unavailable"])
@@ -98,12 +98,15 @@ struct MissingPartsTests {
         try await withNode(obstacle: obstacle) {
             $0.clusterKind = .etcd
         } body: { runtime, _ in
-            let founding = await runtime.read { $0.cluster.founding }
-            var (copy, random, actions) = (founding, SeededGenerator(seed: 1), [FoundingAction]())
+            let bootstrapping = await runtime.read { $0.cluster.bootstrapping }
+            var (copy, random, actions) = (
+                bootstrapping, SeededGenerator(seed: 1), [BootstrapAction]()
+            )
             var rejection = ""
             do {
-                try copy.take(
-                    .operatorInit, at: SystemClock.boot(), random: &random, into: &actions)
+                try withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                    try copy.take(.operatorInit, &$0)
+                }
             } catch {
                 rejection = "\(error)"
             }

@@ -1,6 +1,6 @@
-import ClusterPlan
+import Bootstrap
+import ClusterControl
 import Configuration
-import Consensus
 import Foundation
 import Logging
 import MeshBase
@@ -19,7 +19,7 @@ struct RejectedRequestTests {
             atPath: directory, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         let token = try NetworkToken.make(request, random: &random).token
         var config = DaemonOptions(hostname: "a")
@@ -31,13 +31,13 @@ struct RejectedRequestTests {
         config.dns = .off
         config.relay = .off
         config.clusterKind = .etcd
-        config.foundingLog = directory + "/log"
+        config.bootstrapLog = directory + "/log"
         let service = try NodeService(config, token: token, logger: Logger(label: "test")) {
             _, _, _ in NoOpExecutor()
         }
         async let end: Void = service.run()
-        await #expect(throws: FoundingCommandError.self) {
-            try await service.runtime.perform { state throws(FoundingCommandError) in
+        await #expect(throws: BootstrapCommandError.self) {
+            try await service.runtime.perform { state throws(BootstrapCommandError) in
                 try state.cluster.execute(.takeOver, &state.context)
             }
         }

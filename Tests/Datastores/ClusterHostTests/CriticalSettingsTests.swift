@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Testing
 
 /// The settings that all servers share are parsed as K3s does, and certified with READY.
@@ -35,14 +35,14 @@ struct CriticalSettingsTests {
     @Test("The flannel backend defaults to host-gw unless the operator's settings prevent it")
     func flannelBackendDefaultsToHostGW() {
         let routing = ["flannel-backend: host-gw"]
-        #expect(K3sPlan.foundingSettings(in: k3sConfig([]), routesPods: true) == routing)
-        #expect(K3sPlan.foundingSettings(in: k3sConfig([]), routesPods: false) == [])
+        #expect(K3sPlan.bootstrapSettings(in: k3sConfig([]), routesPods: true) == routing)
+        #expect(K3sPlan.bootstrapSettings(in: k3sConfig([]), routesPods: false) == [])
         for backend in ["vxlan", "none", "wireguard-native"] {
             let own = "flannel-backend: \(backend)"
-            #expect(K3sPlan.foundingSettings(in: k3sConfig([own]), routesPods: true) == [own])
+            #expect(K3sPlan.bootstrapSettings(in: k3sConfig([own]), routesPods: true) == [own])
         }
         let external = ["flannel-external-ip: true"]
-        #expect(K3sPlan.foundingSettings(in: k3sConfig(external), routesPods: true) == external)
+        #expect(K3sPlan.bootstrapSettings(in: k3sConfig(external), routesPods: true) == external)
     }
 
     @Test(

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Testing
 
 /// The datastore descriptions that the drivers provide.

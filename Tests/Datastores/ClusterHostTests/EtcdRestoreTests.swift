@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import FoundationEssentials
 import Glibc
@@ -11,13 +11,13 @@ import Testing
 @Suite("etcd restore", .serialized, .needsDatastorePrograms) struct EtcdRestoreTests {
     private func bootstrap(firstHost: Int) throws -> LiveMesh {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: firstHost)
-        mesh.setFounding(
-            FoundingSummary(
+        mesh.setBootstrap(
+            BootstrapSummary(
                 phase: .starting, generation: 1, startDeadline: bootTime() + .seconds(600)),
             owner: 0)
-        try #require(mesh.run { $0.foundingReady != nil }, "\(mesh.stateDescription)")
-        mesh.setFounding(
-            FoundingSummary(phase: .ready, generation: 1, caHash: mesh.foundingReady), owner: 0)
+        try #require(mesh.run { $0.bootstrapReady != nil }, "\(mesh.stateDescription)")
+        mesh.setBootstrap(
+            BootstrapSummary(phase: .ready, generation: 1, caHash: mesh.bootstrapReady), owner: 0)
         try #require(mesh.run { $0.view(0).members.count == 1 }, "\(mesh.stateDescription)")
         return mesh
     }

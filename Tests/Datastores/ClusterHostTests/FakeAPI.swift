@@ -1,10 +1,10 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Glibc
 import MeshBase
 import NetAddress
-import Synchronization
 import Prerequisites
+import Synchronization
 import Testing
 
 /// Runs fake_api.py, which describes the files that control it.

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Foundation
 import Glibc
@@ -38,7 +38,7 @@ import Testing
 
         hook("before", "echo not yet >&2; exit 1")
         executor.execute(order)
-        guard case .foundingFailed(_, let reason) = box.next() else {
+        guard case .bootstrapFailed(_, let reason) = box.next() else {
             Issue.record("it did not wait for its hook")
             return
         }

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import NetAddress
 import Testing
 
@@ -29,7 +29,7 @@ struct K3sConfigFileTests {
         "Every YAML style gives the same settings, also in the copy for a reset", arguments: styles)
     func stylesAreEquivalent(text: String) throws {
         for text in [text, try K3sConfigFile(parsing: text, path: "f").textWithoutServer] {
-            let lines = K3sPlan.foundingSettings(in: k3sConfig([text]), routesPods: true)
+            let lines = K3sPlan.bootstrapSettings(in: k3sConfig([text]), routesPods: true)
             #expect(lines == ["disable: [a, b]", "flannel-backend: none"])
         }
     }

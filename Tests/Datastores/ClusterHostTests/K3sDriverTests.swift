@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Glibc
 import MeshBase
 import NetAddress
@@ -248,7 +248,7 @@ import Testing
         machine.put(file)
         machine.put("etc/config.yaml", "data-dir: \(machine.scratch.path)/elsewhere\n")
         #expect(machine.ask(.inspect) == .inspected(.foreign(caHash: .zero)))
-        #expect("\(String(describing: machine.found()))".contains("foundingFailed"))
+        #expect("\(String(describing: machine.found()))".contains("bootstrapFailed"))
         #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
         #expect(machine.has(file) && !machine.has("etc/config.yaml.d") && !machine.has("calls"))
     }
@@ -261,13 +261,13 @@ import Testing
         machine.put("crash", "panic: tocommit(14) is out of range\n\n" + trace)
         #expect(
             machine.found()
-                == .foundingFailed(
+                == .bootstrapFailed(
                     generation: 1,
                     reason: FailureCause(
                         "k3s exited: panic: tocommit(14) is out of range", fault: .damagedData)))
         machine.put("crash", "out of disk\n")
         #expect(
-            machine.found() == .foundingFailed(generation: 1, reason: "k3s exited: out of disk"))
+            machine.found() == .bootstrapFailed(generation: 1, reason: "k3s exited: out of disk"))
     }
 
     @Test("Only K3s gets the proxy variables, and NO_PROXY covers the cluster")

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -138,11 +138,11 @@ import Testing
     @Test("The search pattern matches the records that a real etcd writes")
     func patternMatchesRealEtcd() throws {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: 85)
-        mesh.setFounding(
-            FoundingSummary(
+        mesh.setBootstrap(
+            BootstrapSummary(
                 phase: .starting, generation: 1, startDeadline: bootTime() + .seconds(600)),
             owner: 0)
-        try #require(mesh.run { $0.foundingReady != nil })
+        try #require(mesh.run { $0.bootstrapReady != nil })
         let server = try Server()
         #expect(server.secret == "old")
         // The first twelve digits of the SHA-256 of "old" and of "new".

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -14,13 +14,13 @@ import Testing
 @Suite("Live etcd cluster", .serialized, .needsDatastorePrograms) struct LiveClusterTests {
     /// Bootstraps on node 1 and certifies READY.
     private func found(_ mesh: LiveMesh) -> Bool {
-        mesh.setFounding(
-            FoundingSummary(
+        mesh.setBootstrap(
+            BootstrapSummary(
                 phase: .starting, generation: 1, startDeadline: bootTime() + .seconds(600)),
             owner: 0)
-        guard mesh.run(until: { $0.foundingReady != nil }) else { return false }
-        mesh.setFounding(
-            FoundingSummary(phase: .ready, generation: 1, caHash: mesh.foundingReady), owner: 0)
+        guard mesh.run(until: { $0.bootstrapReady != nil }) else { return false }
+        mesh.setBootstrap(
+            BootstrapSummary(phase: .ready, generation: 1, caHash: mesh.bootstrapReady), owner: 0)
         return true
     }
 
@@ -65,7 +65,7 @@ import Testing
         #expect(
             mesh.run { mesh in
                 mesh.apply(others[0]) {
-                    $0.moveLeader(from: [revoked], at: $1, random: &$2, into: &$3)
+                    $0.moveLeader(from: [revoked], &$1)
                 }
                 return mesh.members[others[0]].coordinator.isLeaderMoved
             })
@@ -76,7 +76,7 @@ import Testing
         defer { kill(frozen, SIGKILL) }
         mesh.setCut(leader, true)
         for index in others {
-            mesh.apply(index) { $0.revocationsChanged([revoked], at: $1, random: &$2, into: &$3) }
+            mesh.apply(index) { $0.revocationsChanged([revoked], &$1) }
         }
         var failures: [String] = []
         let isRemoved = mesh.run { mesh in
@@ -211,18 +211,18 @@ import Testing
     func resetAbortsHungJoin() throws {
         let mesh = LiveMesh(roles: [.auto, .auto], firstHost: 91)
         #expect(found(mesh), "\(mesh.stateDescription)")
-        let former = try #require(mesh.foundingReady)
+        let former = try #require(mesh.bootstrapReady)
         #expect(
             mesh.run { mesh in
                 record(of: 1, in: mesh).contains("phase=joining")
             }, "\(mesh.stateDescription)")
         kill(try #require(etcdProcess(in: mesh.members[0].directory)), SIGSTOP)
-        mesh.setFounding(
-            FoundingSummary(
+        mesh.setBootstrap(
+            BootstrapSummary(
                 phase: .starting, generation: 2, startDeadline: mesh.now.boot + .seconds(60)),
             owner: 1)
         // Without the reset, the join would be retried for two minutes.
-        #expect(mesh.run(within: 60) { $0.foundingReady != former }, "\(mesh.stateDescription)")
+        #expect(mesh.run(within: 60) { $0.bootstrapReady != former }, "\(mesh.stateDescription)")
         #expect(record(of: 1, in: mesh).contains("generation=2"))
         // The data is renamed, not deleted. Stopping the hung process takes a while.
         #expect(

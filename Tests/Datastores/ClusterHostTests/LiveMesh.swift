@@ -1,5 +1,6 @@
+import ClusterControl
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -16,13 +17,13 @@ final class LiveMesh {
         let address: IPAddress
         var random: SeededGenerator
         var isCut = false
-        var summary = FoundingSummary(phase: .waiting)
+        var summary = BootstrapSummary(phase: .waiting)
     }
 
     private let scratch = ScratchDirectory()
     private(set) var members: [Member] = []
     private(set) var facts: [String: [UInt8]] = [:]
-    var foundingReady: Bytes32?
+    var bootstrapReady: Bytes32?
     private var queue: [(from: NodeID, to: NodeID, message: [UInt8])] = []
     /// Everything that any node sent or published before READY was certified.
     private(set) var leftBeforeReady: [String] = []
@@ -42,7 +43,7 @@ final class LiveMesh {
                         hostname: "node\(number)", zone: "mesh.internal")))
         }
         for index in members.indices {
-            apply(index) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
+            apply(index) { $0.membershipChanged(peers, &$1) }
         }
     }
 
@@ -67,13 +68,13 @@ final class LiveMesh {
 
     func apply(
         _ index: Int,
-        _ input: (
-            inout ClusterCoordinator, Now, inout SeededGenerator, inout [ClusterAction]
-        ) -> Void
+        _ input: (inout ClusterCoordinator, inout ClusterContext) -> Void
     ) {
         var actions: [ClusterAction] = []
         var member = members[index]
-        input(&member.coordinator, now, &member.random, &actions)
+        withCoreContext(at: now, random: &member.random, into: &actions) {
+            input(&member.coordinator, &$0)
+        }
         members[index] = member
         for action in actions { perform(action, of: index) }
     }
@@ -88,25 +89,24 @@ final class LiveMesh {
             if !isReadyCertified { leftBeforeReady.append("fact \(key)") }
             facts["\(index) \(key)"] = value
             for other in members.indices {
-                apply(other) { coordinator, now, random, actions in
+                apply(other) { coordinator, context in
                     coordinator.factChanged(
-                        owner: testNode(UInt64(index + 1)), key: key, value: value, at: now,
-                        random: &random, into: &actions)
+                        owner: testNode(UInt64(index + 1)), key: key, value: value, &context)
                 }
             }
-        case .foundingReady(let caHash, _): foundingReady = caHash
-        case .foundingFailed, .alarm, .dropped: break
+        case .bootstrapReady(let caHash, _): bootstrapReady = caHash
+        case .bootstrapFailed, .alarm, .dropped: break
         }
     }
 
-    func setFounding(_ summary: FoundingSummary, owner: Int) {
+    func setBootstrap(_ summary: BootstrapSummary, owner: Int) {
         if summary.phase == .ready { isReadyCertified = true }
         for index in members.indices {
             var own = summary
             own.isOwner = index == owner
             own.owner = testNode(UInt64(owner + 1))
             members[index].summary = own
-            apply(index) { $0.foundingChanged(own, at: $1, random: &$2, into: &$3) }
+            apply(index) { $0.bootstrapChanged(own, &$1) }
         }
     }
 
@@ -116,8 +116,8 @@ final class LiveMesh {
         let old = members[index]
         members[index] = makeMember(index, old.coordinator.configuration)
         members[index].summary = old.summary
-        apply(index) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
-        apply(index) { $0.foundingChanged(old.summary, at: $1, random: &$2, into: &$3) }
+        apply(index) { $0.membershipChanged(peers, &$1) }
+        apply(index) { $0.bootstrapChanged(old.summary, &$1) }
     }
 
     private func makeMember(_ index: Int, _ configuration: ClusterConfiguration) -> Member {
@@ -135,7 +135,7 @@ final class LiveMesh {
     func setCut(_ index: Int, _ isCut: Bool) {
         members[index].isCut = isCut
         for other in members.indices {
-            apply(other) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
+            apply(other) { $0.membershipChanged(peers, &$1) }
         }
     }
 
@@ -153,10 +153,10 @@ final class LiveMesh {
     private func step() {
         for index in members.indices {
             for report in members[index].reports.takeAll() {
-                apply(index) { $0.hostReported(report, at: $1, random: &$2, into: &$3) }
+                apply(index) { $0.hostReported(report, &$1) }
             }
             if let deadline = members[index].coordinator.deadline, deadline <= bootTime() {
-                apply(index) { $0.timeout(at: $1, random: &$2, into: &$3) }
+                apply(index) { $0.timeout(&$1) }
             }
         }
         let messages = queue
@@ -167,7 +167,7 @@ final class LiveMesh {
                 let to = numbers.firstIndex(of: target), !members[from].isCut,
                 !members[to].isCut
             else { continue }
-            apply(to) { $0.receive(message, from: sender, at: $1, random: &$2, into: &$3) }
+            apply(to) { $0.receive(message, from: sender, &$1) }
         }
     }
 

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -212,7 +212,8 @@ struct RemovalProofTests {
         #expect(server.ask(.setAside(generation: 1, .proof("a guess"))) != .dataSetAside)
         #expect(server.ask(.setAside(generation: 1, .order("the reason"))) == .dataSetAside)
         #expect(server.log.text.contains(server.scratch.path + "/cluster.fenced-g1"))
-        #expect(server.log.text.hasSuffix(": the reason"))
+        #expect(
+            server.log.text.hasSuffix(": the reason"))
     }
 
     @Test("A rolled-back server keeps its data while no other server shows that it has the writes")

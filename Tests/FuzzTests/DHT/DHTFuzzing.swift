@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Kademlia
 import MeshBase
@@ -51,7 +52,9 @@ private func fuzzKRPCQuery(_ bytes: [UInt8]) {
     if let message = try? KRPCMessage(decoding: bytes) { checkStability(of: message) }
     let before = StateSnapshot(node)
     var actions: [DHTAction] = []
-    node.receive(bytes, from: stranger, at: start, random: &random, into: &actions)
+    withCoreContext(at: start, random: &random, into: &actions) {
+        node.receive(bytes, from: stranger, &$0)
+    }
     var answers = 0
     for action in actions {
         switch action {
@@ -87,7 +90,9 @@ private func fuzzKRPCResponse(_ bytes: [UInt8]) {
     node.addBootstrap([stranger], at: start)
     var actions: [DHTAction] = []
     let signer = SigningKey(seed: secret(3))
-    _ = node.get(signer.publicKey, salt: [], at: start, random: &random, into: &actions)
+    _ = withCoreContext(at: start, random: &random, into: &actions) {
+        node.get(signer.publicKey, salt: [], &$0)
+    }
     let questions = actions.compactMap { action -> KRPCMessage? in
         guard case .send(let bytes, _, _) = action else { return nil }
         return try? KRPCMessage(decoding: bytes)
@@ -97,7 +102,9 @@ private func fuzzKRPCResponse(_ bytes: [UInt8]) {
         Array("d1:r".utf8) + bytes + Array("1:t4:".utf8) + question.transaction
         + Array("1:y1:re".utf8)
     actions = []
-    node.receive(answer, from: stranger, at: start, random: &random, into: &actions)
+    withCoreContext(at: start, random: &random, into: &actions) {
+        node.receive(answer, from: stranger, &$0)
+    }
     for case .lookupFinished(_, let walk) in actions {
         precondition(walk.item?.isAuthentic ?? true)
     }
@@ -113,7 +120,7 @@ private func fuzzSlot(_ bytes: [UInt8]) {
     var rendezvous = Rendezvous(node: node, secret: secret(6), at: start)
     rendezvous.setEndpoints([other], at: start)
     var actions: [RendezvousAction] = []
-    rendezvous.timeout(at: now, random: &random, into: &actions)
+    withCoreContext(at: now, random: &random, into: &actions) { rendezvous.timeout(&$0) }
     guard case .lookUp(let slot, _, _)? = actions.first else { return }
     let keys = RendezvousKeys(slot, secret: secret(6))
     // Try the input unchanged and padded to the slot size.
@@ -125,8 +132,10 @@ private func fuzzSlot(_ bytes: [UInt8]) {
         let item = MutableItem(signing: content, with: keys.signer, salt: keys.salt, sequence: 1)
         var copy = rendezvous
         actions = []
-        copy.earlyResult(slot, item: item, at: now, into: &actions)
-        copy.read(slot, item: item, storageNodes: 1, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, into: &actions) { copy.earlyResult(slot, item: item, &$0) }
+        withCoreContext(at: now, random: &random, into: &actions) {
+            copy.read(slot, item: item, storageNodes: 1, &$0)
+        }
         for case .found(let records) in actions {
             precondition(records.count <= 6 && !records.isEmpty)
         }
@@ -146,10 +155,13 @@ private func fuzzSignals(_ bytes: [UInt8]) {
         var random = SeededGenerator(seed: 5)
         var finder = PathFinder(configuration: contactConfiguration)
         var actions: [PathAction] = []
-        finder.receive(
-            request, isUnderRotatedSecret: false, at: start, random: &random, into: &actions)
+        withCoreContext(at: start, random: &random, into: &actions) {
+            finder.receive(request, isUnderRotatedSecret: false, &$0)
+        }
         while let due = finder.deadline, due < start + .seconds(70) {
-            finder.timeout(at: max(due, start), random: &random, into: &actions)
+            withCoreContext(at: max(due, start), random: &random, into: &actions) {
+                finder.timeout(&$0)
+            }
         }
         // A request without a reply causes only openers, and knocks at private addresses.
         for case .send(_, let target) in actions { precondition(target.ip.isInternal) }
@@ -202,7 +214,9 @@ private func fuzzContact(_ bytes: [UInt8]) {
         var finder = PathFinder(configuration: configuration)
         let before = StateSnapshot(finder)
         var actions: [PathAction] = []
-        finder.receive(datagram, from: stranger, at: start, random: &random, into: &actions)
+        withCoreContext(at: start, random: &random, into: &actions) {
+            finder.receive(datagram, from: stranger, &$0)
+        }
         for action in actions {
             switch action {
             case .send(let answer, let target):

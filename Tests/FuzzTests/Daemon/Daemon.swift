@@ -1,5 +1,5 @@
+import Bootstrap
 import Configuration
-import Consensus
 import Dispatch
 import Glibc
 import HTTPAPI
@@ -33,7 +33,7 @@ struct Daemon {
         }
         disk = String(cString: path)
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         let token = try NetworkToken.make(request, random: &random).token
         let logger = Logger(label: "fuzz") { _ in SwiftLogNoOpLogHandler() }

@@ -1,9 +1,10 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import FuzzInput
 import Ledger
 import MeshBase
 import MeshNode
+import Voting
 
 /// Fuzzes a node at any point in a cluster's lifecycle with recorded messages from voters, servers
 /// and agents, which are mutated, reordered and re-signed. The first byte selects the starting
@@ -79,7 +80,7 @@ private struct ClusterHistory {
 
     private mutating func say(_ frame: ControlFrame, editedBy step: Step, as sender: NodeIdentity) {
         var body = step.edit(frame.body)
-        if frame.kind == .founding, let message = try? FoundingMessage(decoding: body) {
+        if frame.kind == .bootstrapping, let message = try? BootstrapMessage(decoding: body) {
             body = message.encode(meshID: meshID, signer: NodeKeySigner(sender.signingKey))
         }
         send(frame.kind, body, as: sender)

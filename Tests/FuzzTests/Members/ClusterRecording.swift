@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Ledger
 import MeshBase
@@ -28,7 +28,8 @@ struct ClusterRecording {
     nonisolated(unsafe) static let shared = make()
 
     private static func make() -> ClusterRecording {
-        var options = SimulationOptions(seed: 14, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 14, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
         options.growth = 1
         options.grantBytes = 2_000
         let world = Simulation(options: options)
@@ -59,7 +60,7 @@ struct ClusterRecording {
         defer { inputs[machine].append((input, world.clock(of: machine))) }
         guard case .controlFrame(let bytes, _, _) = input, let node = world.node(of: machine),
             let frame = try? ControlFrame(decoding: bytes),
-            [.ledger, .founding, .cluster, .lease].contains(frame.kind)
+            [.ledger, .bootstrapping, .cluster, .lease].contains(frame.kind)
         else { return }
         // Ledger messages start with their kind. The others start with a version, then the kind.
         let kind =

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Ledger
 import Membership
@@ -28,7 +28,8 @@ struct FuzzFixture {
     nonisolated(unsafe) static let shared = FuzzFixture()
 
     private init() {
-        var options = SimulationOptions(seed: 12, machines: 3, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 12, machines: 3, policy: BootstrapPolicy(voterLimit: 3))
         options.acceptedNetworks = [0: ["0.0.0.0/0", "::/0"].compactMap { IPPrefix($0) }]
         let world = Simulation(options: options)
         guard

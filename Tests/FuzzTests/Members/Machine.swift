@@ -1,4 +1,5 @@
-import Consensus
+import Bootstrap
+import Leases
 import MeshBase
 import MeshNode
 
@@ -52,7 +53,7 @@ struct Machine {
     /// votes again.
     func checkRecords() {
         do {
-            _ = try disk.founding.map { try FoundingRecord(decoding: $0) }
+            _ = try disk.bootstrapping.map { try BootstrapRecord(decoding: $0) }
             _ = try disk.leases.map { try LeaseRecord(decoding: $0) }
         } catch {
             preconditionFailure("the node stored votes that it cannot read: \(error)")
@@ -72,7 +73,7 @@ struct Machine {
         precondition(actions.count <= Self.actionLimit, "\(actions.count) actions for one input")
         for case .persist(let record) in actions {
             switch record {
-            case .founding(let bytes): disk.founding = bytes
+            case .bootstrapping(let bytes): disk.bootstrapping = bytes
             case .leases(let bytes): disk.leases = bytes
             case .leaseVoters(let bytes): disk.leaseVoters = bytes
             case .ledgerEntry(let bytes): disk.ledgerEntries.append(bytes)

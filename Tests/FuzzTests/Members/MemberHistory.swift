@@ -154,7 +154,7 @@ struct MemberHistory {
         var said: [PathAction] = []
         machine.pass(.milliseconds(100))
         paths.addCandidate(here, source: .configured, at: now.boot)
-        paths.timeout(at: now.boot, random: &random, into: &said)
+        withCoreContext(at: now.boot, random: &random, into: &said) { paths.timeout(&$0) }
         for _ in 0..<3 {
             var answers: [NodeAction] = []
             for case .send(let datagram, here) in said {
@@ -162,11 +162,14 @@ struct MemberHistory {
             }
             said = []
             for case .send(let datagram, there) in answers {
-                paths.receive(datagram, from: here, at: now.boot, random: &random, into: &said)
+                withCoreContext(at: now.boot, random: &random, into: &said) {
+                    paths.receive(datagram, from: here, &$0)
+                }
             }
-            paths.send(
-                PathMessage.ping(id: 1).encode(), to: node.configuration.identity.node, at: .zero,
-                random: &random, into: &said)
+            let target = node.configuration.identity.node
+            withCoreContext(at: .zero, random: &random, into: &said) {
+                paths.send(PathMessage.ping(id: 1).encode(), to: target, &$0)
+            }
         }
     }
 
@@ -208,8 +211,9 @@ struct MemberHistory {
         at now: Now, _ random: inout SeededGenerator
     ) -> [[UInt8]] {
         var actions: [LedgerAction] = []
-        _ = try? ledger.put(
-            bucket: bucket, key: key, value: value, at: now.boot, random: &random, into: &actions)
+        _ = try? withCoreContext(at: now.boot, random: &random, into: &actions) {
+            try ledger.put(bucket: bucket, key: key, value: value, &$0)
+        }
         return actions.compactMap { action in
             guard case .persist(let entry) = action else { return nil }
             var writer = ByteWriter()

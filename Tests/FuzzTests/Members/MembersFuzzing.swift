@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
+import CoreInputs
 import Cryptography
 import Ledger
 import Membership
@@ -45,7 +46,7 @@ private struct Stage {
     private init() {
         let world = Simulation(
             options: SimulationOptions(
-                seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+                seed: 11, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
         guard
             world.run(until: world.now + .seconds(60), isDone: { $0.outstandingProblems.isEmpty }),
             var node = world.node(of: 0), let member = node.forwarding.first?.key
@@ -120,10 +121,12 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     for node in nodes.dropFirst() { _ = swim.admit(node) }
     var actions: [SwimAction] = []
     let greeting = SwimMessage(kind: .gossip, incarnation: 0).encode()
-    for node in nodes[2..<10] { swim.receive(greeting, from: node, at: now, into: &actions) }
+    for node in nodes[2..<10] {
+        withCoreContext(at: now, into: &actions) { swim.receive(greeting, from: node, &$0) }
+    }
     actions = []
     let before = StateSnapshot(swim)
-    swim.receive(bytes, from: nodes[1], at: now, into: &actions)
+    withCoreContext(at: now, into: &actions) { swim.receive(bytes, from: nodes[1], &$0) }
     // Only malformed messages change nothing: an unexpected one still proves its sender alive.
     for case .dropped(.malformed) in actions {
         precondition(StateSnapshot(swim) == before)
@@ -139,7 +142,7 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
                 state: state, subject: nodes[Int(choice[1]) % nodes.count],
                 incarnation: incarnation, accuser: nodes[Int(choice[2]) % nodes.count]))
     }
-    swim.receive(gossip.encode(), from: nodes[1], at: now, into: &actions)
+    withCoreContext(at: now, into: &actions) { swim.receive(gossip.encode(), from: nodes[1], &$0) }
     precondition(swim.table.count == 19, "a member named members")
     for node in nodes[2..<10] {
         precondition(swim.state(of: node) == .alive, "a rumour outweighed the member's own word")
@@ -178,9 +181,9 @@ private func fuzzFacts(_ bytes: [UInt8]) {
 }
 
 private func fuzzDecisions(_ bytes: [UInt8]) {
-    _ = try? FoundingMessage(decoding: bytes)
-    if let policy = try? GenesisPolicy(decoding: bytes) { precondition(policy.encoded == bytes) }
-    if let reset = try? FoundingReset(decoding: bytes) { precondition(reset.encoded == bytes) }
+    _ = try? BootstrapMessage(decoding: bytes)
+    if let policy = try? BootstrapPolicy(decoding: bytes) { precondition(policy.encoded == bytes) }
+    if let reset = try? BootstrapReset(decoding: bytes) { precondition(reset.encoded == bytes) }
     if let certificate = try? DecisionCertificate(decoding: bytes) {
         precondition(certificate.encoded == bytes)
     }

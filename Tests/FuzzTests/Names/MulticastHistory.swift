@@ -41,9 +41,10 @@ private struct MulticastHistory {
             configuration: LocalDiscoveryConfiguration(
                 serviceType: service, port: 4_000, texts: [[110, 61, number]]), random: &random)
         var unused: [LocalDiscoveryAction] = []
-        machine.setInterfaces(
-            [DiscoveryInterface(index: 2, addresses: [address(number)], prefixes: [])], at: start,
-            random: &random, into: &unused)
+        withCoreContext(at: start, random: &random, into: &unused) {
+            machine.setInterfaces(
+                [DiscoveryInterface(index: 2, addresses: [address(number)], prefixes: [])], &$0)
+        }
         return machine
     }
 
@@ -53,7 +54,7 @@ private struct MulticastHistory {
         var random = SeededGenerator(seed: 6)
         var actions: [LocalDiscoveryAction] = []
         while let due = machine.deadline, due < start + .seconds(2) {
-            machine.timeout(at: due, random: &random, into: &actions)
+            withCoreContext(at: due, random: &random, into: &actions) { machine.timeout(&$0) }
         }
         let datagrams = actions.compactMap { action -> [UInt8]? in
             if case .send(let bytes, _) = action { bytes } else { nil }
@@ -98,15 +99,17 @@ private struct MulticastHistory {
     private mutating func pass(_ span: Duration) {
         now = now + span
         var actions: [LocalDiscoveryAction] = []
-        node.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         carryOut(actions)
     }
 
     private mutating func receive(_ datagram: [UInt8], port: UInt16 = 5_353) {
         var actions: [LocalDiscoveryAction] = []
-        node.receive(
-            datagram, from: SocketAddress(ip: Self.address(2), port: port), interface: 2,
-            toGroup: true, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            node.receive(
+                datagram, from: SocketAddress(ip: Self.address(2), port: port), interface: 2,
+                toGroup: true, &$0)
+        }
         carryOut(actions)
     }
 

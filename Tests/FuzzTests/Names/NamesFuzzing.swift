@@ -60,9 +60,9 @@ private func fuzzMessage(_ bytes: [UInt8]) {
 /// Checks that a query gets at most one response, which matches it and fits the size limit.
 private func fuzzQuery(_ bytes: [UInt8]) {
     var bench = ResolverFixture()
-    bench.resolver.receive(
-        query: bytes, from: bench.client, at: bench.now, random: &bench.random,
-        into: &bench.actions)
+    withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+        bench.resolver.receive(query: bytes, from: bench.client, &$0)
+    }
     var replies = 0
     for case .reply(_, let reply) in bench.actions {
         replies += 1
@@ -80,9 +80,9 @@ private func fuzzReply(_ bytes: [UInt8]) {
     var query = DNSMessage(id: 7, flags: .recursionDesired)
     query.questions = [DNSQuestion(bench.foreign, .a)]
     query.edns = EDNS(dnssecOK: true)
-    bench.resolver.receive(
-        query: query.encoded(), from: bench.client, at: bench.now, random: &bench.random,
-        into: &bench.actions)
+    withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+        bench.resolver.receive(query: query.encoded(), from: bench.client, &$0)
+    }
     guard case .queryUpstream(let exchange, let upstream, _, let asked)? = bench.actions.first
     else { preconditionFailure("nobody was asked") }
     // Copy the query's ID and question, as an attacker who guessed them would.
@@ -91,9 +91,9 @@ private func fuzzReply(_ bytes: [UInt8]) {
         reply += asked[12..<(12 + bench.foreign.wire.count + 4)] + bytes.dropFirst(10)
     }
     bench.actions = []
-    bench.resolver.receive(
-        reply: reply, exchange: exchange, from: upstream, at: bench.now, random: &bench.random,
-        into: &bench.actions)
+    withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+        bench.resolver.receive(reply: reply, exchange: exchange, from: upstream, &$0)
+    }
     for case .reply(_, let answer) in bench.actions {
         precondition(answer.count <= 1_232 && (try? DNSMessage(decoding: answer)) != nil)
     }

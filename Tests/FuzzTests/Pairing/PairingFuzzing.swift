@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -35,9 +36,9 @@ private func fuzzMachine(_ bytes: [UInt8]) {
     for datagram in datagrams(of: bytes, session: FuzzFixture.strangersSession) {
         let before = StateSnapshot(machine)
         var actions: [EnrolleeAction] = []
-        machine.receive(
-            datagram, from: FuzzFixture.stranger, at: FuzzFixture.now, random: &random,
-            into: &actions)
+        withCoreContext(at: FuzzFixture.now, random: &random, into: &actions) {
+            machine.receive(datagram, from: FuzzFixture.stranger, &$0)
+        }
         precondition(
             !actions.isEmpty || StateSnapshot(machine) == before, "it was changed silently")
         for action in actions {
@@ -57,13 +58,13 @@ private func fuzzMember(_ bytes: [UInt8]) {
     guard var member = FuzzFixture.member else { preconditionFailure("the package is too large") }
     var random = SeededGenerator(seed: 9)
     var actions: [ConfiguratorAction] = []
-    member.start(at: FuzzFixture.now, random: &random, into: &actions)
+    withCoreContext(at: FuzzFixture.now, random: &random, into: &actions) { member.start(&$0) }
     guard case .find(let question) = actions.first else { preconditionFailure("it asks nobody") }
     for datagram in datagrams(of: bytes, session: Array(question[4..<20])) {
         actions = []
-        member.receive(
-            datagram, from: FuzzFixture.stranger, at: FuzzFixture.now, random: &random,
-            into: &actions)
+        withCoreContext(at: FuzzFixture.now, random: &random, into: &actions) {
+            member.receive(datagram, from: FuzzFixture.stranger, &$0)
+        }
         precondition(actions.count <= 1)
         for action in actions {
             switch action {
@@ -131,7 +132,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
     var words: String?
     var stored: [PairingPackage] = []
     var actions: [ConfiguratorAction] = []
-    member.start(at: now, random: &random, into: &actions)
+    withCoreContext(at: now, random: &random, into: &actions) { member.start(&$0) }
 
     /// Returns the datagrams that arrive when `datagram` is sent.
     func carry(_ datagram: [UInt8]) -> [[UInt8]] {
@@ -153,7 +154,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
             case .find(let bytes), .send(let bytes, _): toMachine += carry(bytes)
             case .compare(let shown, _, _):
                 var more: [ConfiguratorAction] = []
-                member.decide(shown == words, at: now, into: &more)
+                withCoreContext(at: now, into: &more) { member.decide(shown == words, &$0) }
                 for case .send(let bytes, _) in more { toMachine += carry(bytes) }
             case .warn: break
             case .end(let end):
@@ -164,18 +165,18 @@ private func fuzzWire(_ bytes: [UInt8]) {
         actions = []
         var answers: [EnrolleeAction] = []
         if !toMachine.isEmpty {
-            machine.receive(
-                toMachine.removeFirst(), from: FuzzFixture.stranger, at: now, random: &random,
-                into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                machine.receive(toMachine.removeFirst(), from: FuzzFixture.stranger, &$0)
+            }
         } else if !toMember.isEmpty {
-            member.receive(
-                toMember.removeFirst(), from: FuzzFixture.machineAddress, at: now, random: &random,
-                into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                member.receive(toMember.removeFirst(), from: FuzzFixture.machineAddress, &$0)
+            }
         } else {
             let due = [machine.deadline, member.deadline].compactMap { $0 }.min()
             now = max(now, due ?? now)
-            machine.timeout(at: now, into: &answers)
-            member.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, into: &answers) { machine.timeout(&$0) }
+            withCoreContext(at: now, random: &random, into: &actions) { member.timeout(&$0) }
         }
         while !answers.isEmpty {
             switch answers.removeFirst() {
@@ -184,7 +185,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
             case .store(let package, _):
                 stored.append(package)
                 precondition(stored == [FuzzFixture.package], "something else is stored")
-                machine.stored(problem: nil, at: now, into: &answers)
+                withCoreContext(at: now, into: &answers) { machine.stored(problem: nil, &$0) }
             case .show, .end: break
             }
         }

@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -68,7 +69,7 @@ struct ContactNetwork {
         var random = SeededGenerator(seed: UInt64(number))
         var actions: [PathAction] = []
         finder.addCandidate(address(1), source: .lan, at: .zero)
-        finder.timeout(at: .zero, random: &random, into: &actions)
+        withCoreContext(at: .zero, random: &random, into: &actions) { finder.timeout(&$0) }
         guard case .send(let datagram, _)? = actions.first else { preconditionFailure("no hello") }
         return (finder.localNode, datagram)
     }
@@ -98,7 +99,9 @@ struct ContactNetwork {
 
     mutating func forgetMembers() {
         var actions: [PathAction] = []
-        for member in Self.members { node.remove(member.node, into: &actions) }
+        for member in Self.members {
+            withCoreContext(into: &actions) { node.remove(member.node, &$0) }
+        }
         carryOut(actions)
     }
 
@@ -108,9 +111,9 @@ struct ContactNetwork {
         let end = now + span
         while now < end {
             var (ofNode, ofPeer, ofAttacker) = ([PathAction](), [PathAction](), [PathAction]())
-            node.timeout(at: now, random: &random, into: &ofNode)
-            peer.timeout(at: now, random: &random, into: &ofPeer)
-            attacker.timeout(at: now, random: &random, into: &ofAttacker)
+            withCoreContext(at: now, random: &random, into: &ofNode) { node.timeout(&$0) }
+            withCoreContext(at: now, random: &random, into: &ofPeer) { peer.timeout(&$0) }
+            withCoreContext(at: now, random: &random, into: &ofAttacker) { attacker.timeout(&$0) }
             carryOut(ofNode)
             deliver(ofPeer, from: peerAddress)
             deliver(ofAttacker, from: attackerAddress)
@@ -123,7 +126,7 @@ struct ContactNetwork {
     mutating func channels(afterSilenceOf span: Duration) -> Int {
         var lost: [PathAction] = []
         now = now + span
-        node.timeout(at: now, random: &random, into: &lost)
+        withCoreContext(at: now, random: &random, into: &lost) { node.timeout(&$0) }
         return node.relayedChannels.count
     }
 
@@ -131,14 +134,18 @@ struct ContactNetwork {
 
     mutating func sendAsAttacker(_ body: [UInt8]) {
         var actions: [PathAction] = []
-        attacker.send(body, to: node.localNode, at: .zero, random: &random, into: &actions)
+        withCoreContext(at: .zero, random: &random, into: &actions) {
+            attacker.send(body, to: node.localNode, &$0)
+        }
         deliver(actions, from: attackerAddress)
     }
 
     /// Whether the peer's next message reaches the node.
     mutating func receivesFromPeer() -> Bool {
         var actions: [PathAction] = []
-        peer.send([1], to: node.localNode, at: .zero, random: &random, into: &actions)
+        withCoreContext(at: .zero, random: &random, into: &actions) {
+            peer.send([1], to: node.localNode, &$0)
+        }
         return deliver(actions, from: peerAddress).contains {
             if case .message(peer.localNode, [1]) = $0 { true } else { false }
         }
@@ -161,7 +168,9 @@ struct ContactNetwork {
     @discardableResult
     mutating func receive(_ datagram: [UInt8], from source: SocketAddress) -> [PathAction] {
         var actions: [PathAction] = []
-        node.receive(datagram, from: source, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            node.receive(datagram, from: source, &$0)
+        }
         carryOut(actions)
         return actions
     }
@@ -175,7 +184,9 @@ struct ContactNetwork {
             case .socket(.openSocket(let id)):
                 sockets.insert(id)
                 var next: [PathAction] = []
-                node.handle(.socketOpened(id, port: 5_000), at: now, random: &random, into: &next)
+                withCoreContext(at: now, random: &random, into: &next) {
+                    node.handle(.socketOpened(id, port: 5_000), &$0)
+                }
                 carryOut(next)
             case .socket(.closeSocket(let id)): sockets.remove(id)
             default: break
@@ -187,10 +198,13 @@ struct ContactNetwork {
         sent[target, default: 0] += 1
         var answers: [PathAction] = []
         if target == peerAddress {
-            peer.receive(datagram, from: nodeAddress, at: now, random: &random, into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                peer.receive(datagram, from: nodeAddress, &$0)
+            }
         } else if target == attackerAddress, !isAttackerUnreachable {
-            attacker.receive(
-                datagram, from: nodeAddressSeenByAttacker, at: now, random: &random, into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                attacker.receive(datagram, from: nodeAddressSeenByAttacker, &$0)
+            }
         }
         deliver(answers, from: target)
     }

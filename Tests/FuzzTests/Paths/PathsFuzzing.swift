@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -42,8 +43,9 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
     var actions: [PathAction] = []
     let source = SocketAddress(ip: .v4(0xC633_6401), port: 9)
     for datagram in [bytes, [0xEB, 0x56, 1] + bytes] {
-        finder.receive(
-            datagram, from: source, at: FuzzedNode.now, random: &random, into: &actions)
+        withCoreContext(at: FuzzedNode.now, random: &random, into: &actions) {
+            finder.receive(datagram, from: source, &$0)
+        }
         precondition(finder.decapsulate(datagram, from: source) == nil)
     }
     precondition(StateSnapshot(finder) == StateSnapshot(FuzzedNode.finder))
@@ -92,20 +94,22 @@ private func fuzzGateway(_ bytes: [UInt8]) {
     var actions: [PortMappingAction] = []
     let gateway = IPAddress.v4(0xC0A8_0101)
     var now = FuzzedNode.now
-    mapper.setGateway(gateway, client: .v4(0xC0A8_0102), at: now, into: &actions)
+    withCoreContext(at: now, into: &actions) {
+        mapper.setGateway(gateway, client: .v4(0xC0A8_0102), &$0)
+    }
     // Cycle through PCP, NAT-PMP and UPnP.
     for _ in 0..<8 {
         let before = actions.count
         for port: UInt16 in [5_351, 1_900] {
-            mapper.receive(
-                bytes, from: SocketAddress(ip: gateway, port: port), at: now, random: &random,
-                into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                mapper.receive(bytes, from: SocketAddress(ip: gateway, port: port), &$0)
+            }
         }
         precondition(actions.count - before <= 10)
         if let mapped = mapper.mapped { precondition(mapped.port != 0) }
         guard let due = mapper.deadline else { preconditionFailure("it has given up") }
         now = max(now, due)
-        mapper.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { mapper.timeout(&$0) }
     }
 }
 
@@ -116,15 +120,17 @@ private func fuzzUPnPResponses(_ bytes: [UInt8]) {
     var actions: [PortMappingAction] = []
     let gateway = IPAddress.v4(0xC0A8_0101)
     var now = FuzzedNode.now
-    mapper.setGateway(gateway, client: .v4(0xC0A8_0102), at: now, into: &actions)
+    withCoreContext(at: now, into: &actions) {
+        mapper.setGateway(gateway, client: .v4(0xC0A8_0102), &$0)
+    }
     for _ in 0..<6 {
         now = max(now, mapper.deadline ?? now)
-        mapper.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { mapper.timeout(&$0) }
     }
     let location = Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/d.xml\r\n\r\n".utf8)
-    mapper.receive(
-        location, from: SocketAddress(ip: gateway, port: 1_900), at: now, random: &random,
-        into: &actions)
+    withCoreContext(at: now, random: &random, into: &actions) {
+        mapper.receive(location, from: SocketAddress(ip: gateway, port: 1_900), &$0)
+    }
     for _ in 0..<8 {
         var exchange: UInt32?
         for case .exchange(let number, let request, let address) in actions {
@@ -134,7 +140,9 @@ private func fuzzUPnPResponses(_ bytes: [UInt8]) {
         }
         actions = []
         guard let exchange else { return }
-        mapper.exchanged(exchange, answer: bytes, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            mapper.exchanged(exchange, answer: bytes, &$0)
+        }
     }
 }
 

@@ -1,9 +1,11 @@
-import Consensus
+import Bootstrap
 import Cryptography
+import Leases
 import Ledger
 import Membership
 import MeshBase
 import MeshNode
+import Voting
 
 /// Generates the attacks of a non-voting member with a valid certificate: signed bootstrap messages
 /// of every kind and lease requests with maximal ballots, a flood of signed entries, entries forged
@@ -58,9 +60,9 @@ package struct MaliciousMember {
         forged[89] = 0xFF
         votersCertificate = forged
         var actions: [LedgerAction] = []
-        try ledger.put(
-            bucket: "members", key: "certificate", value: certificate, at: now, random: &random,
-            into: &actions)
+        try withCoreContext(at: now, random: &random, into: &actions) {
+            try ledger.put(bucket: "members", key: "certificate", value: certificate, &$0)
+        }
     }
 
     package struct MissingPolicy: Error {}
@@ -79,7 +81,7 @@ package struct MaliciousMember {
     package mutating func round(entries: [LedgerEntry], at now: BootInstant) -> [ControlFrame] {
         round += 1
         var frames: [ControlFrame] = []
-        foundingMessages(into: &frames)
+        bootstrapMessages(into: &frames)
         leaseRequests(into: &frames)
         forgeEntry(of: entries, into: &frames)
         writeEntries(at: now, into: &frames)
@@ -94,8 +96,8 @@ package struct MaliciousMember {
         return frames
     }
 
-    private mutating func foundingMessages(into frames: inout [ControlFrame]) {
-        let bodies: [FoundingMessage.Body] = [
+    private mutating func bootstrapMessages(into frames: inout [ControlFrame]) {
+        let bodies: [BootstrapMessage.Body] = [
             .prepare(.claim, highBallot), .prepare(.outcome, highBallot),
             .promise(.claim, highBallot, accepted: nil),
             .accept(highBallot, .claim(Claim(owner: id))),
@@ -107,9 +109,9 @@ package struct MaliciousMember {
         ]
         for body in bodies {
             let generation = UInt32(random.next() % 3)
-            let message = FoundingMessage(
+            let message = BootstrapMessage(
                 policyHash: policyHash, generation: generation, body: body)
-            frames.append(frame(.founding, message.encode(meshID: meshID, signer: signer)))
+            frames.append(frame(.bootstrapping, message.encode(meshID: meshID, signer: signer)))
         }
     }
 
@@ -151,13 +153,14 @@ package struct MaliciousMember {
     private mutating func writeEntries(at now: BootInstant, into frames: inout [ControlFrame]) {
         var actions: [LedgerAction] = []
         if round.isMultiple(of: 40) {
-            _ = try? ledger.put(
-                bucket: "members", key: "certificate", value: votersCertificate, at: now,
-                random: &random, into: &actions)
+            _ = try? withCoreContext(at: now, random: &random, into: &actions) {
+                try ledger.put(bucket: "members", key: "certificate", value: votersCertificate, &$0)
+            }
         }
-        _ = try? ledger.put(
-            bucket: "users", key: "junk \(round % 60)", value: random.bytes(900), at: now,
-            random: &random, into: &actions)
+        let junk = random.bytes(900)
+        _ = try? withCoreContext(at: now, random: &random, into: &actions) {
+            try ledger.put(bucket: "users", key: "junk \(round % 60)", value: junk, &$0)
+        }
         for case .persist(let entry) in actions { frames.append(rumor(entry.encode())) }
     }
 

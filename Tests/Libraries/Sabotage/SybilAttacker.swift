@@ -85,8 +85,9 @@ package struct SybilAttacker {
     ) throws -> [ControlFrame] {
         var actions: [LedgerAction] = []
         for (bucket, key, value) in entries {
-            try ledger.put(
-                bucket: bucket, key: key, value: value, at: now, random: &random, into: &actions)
+            try withCoreContext(at: now, random: &random, into: &actions) {
+                try ledger.put(bucket: bucket, key: key, value: value, &$0)
+            }
         }
         return actions.compactMap { action in
             guard case .persist(let entry) = action else { return nil }

@@ -24,7 +24,7 @@ import Testing
                 do {
                     try await boot.play()
                     durations.append(try await boot.settle())
-                    try boot.expectOneFounding()
+                    try boot.expectOneBootstrap()
                 } catch {
                     let events = boot.events.joined(separator: "\n")
                     throw LabFailure("boot \(seed): \(error)\n\(events)")
@@ -127,7 +127,7 @@ struct FaultyFirstBoot {
     }
 
     /// Expects exactly one founder and one CA, including in backup directories.
-    func expectOneFounding() throws {
+    func expectOneBootstrap() throws {
         let founders = cluster.nodes.filter {
             $0.log.contains("this node is bootstrapping the cluster")
         }

@@ -202,7 +202,7 @@ extension ClusterLab {
 
 extension ClusterLab {
     /// Expects no bootstrap on `running`, for longer than the bootstrap waits for more voters.
-    func expectNoFounding(of running: [ClusterNode], needing quorum: Int) async throws {
+    func expectNoBootstrap(of running: [ClusterNode], needing quorum: Int) async throws {
         try await eventually("\(running.count) machines know each other") {
             for node in running {
                 let reason = try await node.status()?.cluster.reason ?? ""
@@ -280,7 +280,7 @@ final class ClusterNode {
     var state: String { "\(directory)/state" }
     var files: String { "\(state)/cluster" }
     /// The bootstrap log of the daemon's current run. The previous run's has the suffix `.1`.
-    var foundingLog: String { "\(directory)/founding.log" }
+    var bootstrapLog: String { "\(directory)/founding.log" }
     var daemon: LabProcess? { runs.last }
 
     /// The output of all runs of the daemon.
@@ -315,7 +315,7 @@ final class ClusterNode {
         [
             try binary ?? Lab.binary(), "up", "--token-file", tokenFile, "--state-dir", state,
             "--hostname",
-            name, "--api", "unix:\(directory)/api", "--bootstrap-log", foundingLog,
+            name, "--api", "unix:\(directory)/api", "--bootstrap-log", bootstrapLog,
             "--dns-integration", "off", "--cluster",
         ] + datastoreOptions + options
     }

@@ -205,7 +205,7 @@ struct ClusterSecrets {
             search("the log of \(node.name)", Data(node.log.utf8))
             search(
                 "the founding log of \(node.name)",
-                try Data(contentsOf: URL(filePath: node.foundingLog)))
+                try Data(contentsOf: URL(filePath: node.bootstrapLog)))
             for process in node.processes() {
                 for file in ["cmdline", "environ"] {
                     let path = "/proc/\(process)/\(file)"

@@ -15,7 +15,7 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"]
         ) { cluster in
-            let scenario = try await ClusterScenario(founding: cluster)
+            let scenario = try await ClusterScenario(bootstrapping: cluster)
             try await scenario.expectLogsReplay()
             try await scenario.agentsUseTheDatastore()
             try await scenario.expectNoSecretLeaks()
@@ -34,7 +34,7 @@ import Testing
         ) { cluster in
             let (early, late) = (Array(cluster.nodes[..<3]), cluster.nodes[3])
             try await cluster.start(early)
-            try await cluster.expectNoFounding(of: early, needing: 4)
+            try await cluster.expectNoBootstrap(of: early, needing: 4)
 
             try late.start()
             let founder = try await cluster.firstFounder()
@@ -124,16 +124,16 @@ struct ClusterScenario {
     private var members: [EtcdMember] = []
 
     /// Starts the nodes in random order and expects them to bootstrap one cluster.
-    init(founding cluster: ClusterLab) async throws {
+    init(bootstrapping cluster: ClusterLab) async throws {
         self.cluster = cluster
         let order = cluster.lab.inRandomOrder(cluster.nodes)
-        let start = FoundingTimes.bootTime()
+        let start = BootstrapTimes.bootTime()
         try await cluster.start(order)
         let begin = ContinuousClock.now
         statuses = try await cluster.settle(
             cluster.nodes, servers: 3, agents: 2, within: .seconds(150))
         measured("five nodes, three members, two agents", since: begin)
-        try FoundingTimes(cluster.nodes, since: start).tell()
+        try BootstrapTimes(cluster.nodes, since: start).tell()
         #expect(
             Set(statuses.map(\.cluster.founder)).count == 1, "\(statuses.map(\.cluster.founder))")
         let founders = nodes.filter { $0.log.contains("this node is bootstrapping the cluster") }
@@ -180,12 +180,12 @@ struct ClusterScenario {
     func expectLogsReplay() async throws {
         let replay = [try Lab.binary(), "simulate", "--replay"]
         for node in nodes {
-            let told = try await node.host.attempt(replay + [node.foundingLog])
+            let told = try await node.host.attempt(replay + [node.bootstrapLog])
             #expect(told.status == 0, "\(node.name): \(told.output.suffix(2_000))")
             #expect(told.output.contains("is ready (4 votes)"))
             #expect(told.output.contains("the replay matches the log"))
         }
-        let lines = nodes[0].text(of: nodes[0].foundingLog).split(separator: "\n").map(String.init)
+        let lines = nodes[0].text(of: nodes[0].bootstrapLog).split(separator: "\n").map(String.init)
         let vote = try #require(lines.lastIndex { $0.contains(" founding message ") })
         var changed = lines
         changed[vote].append(changed[vote].removeLast() == "0" ? "1" : "0")

@@ -15,7 +15,7 @@ import Testing
     func wipedFounderRejoins() async throws {
         for number in 1...setting("SITE_WIPES", default: 1) {
             try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-                let scenario = try await ClusterScenario(founding: cluster)
+                let scenario = try await ClusterScenario(bootstrapping: cluster)
                 try await scenario.wipeFounder()
             }
             print("wipe \(number): the founder joined")
@@ -25,7 +25,7 @@ import Testing
     @Test("The cluster keeps its members, addresses and roles across power cuts")
     func clusterSurvivesPowerCuts() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let scenario = try await ClusterScenario(founding: cluster)
+            let scenario = try await ClusterScenario(bootstrapping: cluster)
             // This also writes the key that must survive each power cut.
             try await scenario.killLeaderMachine()
             for number in 1...setting("SITE_POWER_CUTS", default: 2) {
@@ -38,7 +38,7 @@ import Testing
     @Test("The cluster survives repeated loss of the etcd leader")
     func clusterSurvivesLeaderLoss() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let scenario = try await ClusterScenario(founding: cluster)
+            let scenario = try await ClusterScenario(bootstrapping: cluster)
             for number in 1...setting("SITE_LEADER_KILLS", default: 2) {
                 try await scenario.killLeaderMachine()
                 print("leader kill \(number): nothing changed")

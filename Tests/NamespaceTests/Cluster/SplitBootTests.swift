@@ -30,7 +30,7 @@ import Testing
             let end = ContinuousClock.now + .seconds(setting("SPLIT_SECONDS", default: 25))
             // Each half sees two voters and reports what it is waiting for.
             for half in [Array(nodes.prefix(2)), away] {
-                try await cluster.expectNoFounding(of: half, needing: 3)
+                try await cluster.expectNoBootstrap(of: half, needing: 3)
             }
             while ContinuousClock.now < end {
                 #expect(nodes.allSatisfy { $0.datastore() == nil })

@@ -1,3 +1,4 @@
+import CoreInputs
 import DNS
 import DNSService
 import LinuxIO
@@ -167,8 +168,9 @@ private final class DiscoveryNode {
         }
         service.join(interfaces)
         var actions: [LocalDiscoveryAction] = []
-        discovery.setInterfaces(
-            interfaces, at: SystemClock.boot(), random: &random, into: &actions)
+        withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+            discovery.setInterfaces(interfaces, &$0)
+        }
         carryOut(actions)
     }
 
@@ -189,12 +191,15 @@ private final class DiscoveryNode {
             _ = poller.wait(milliseconds: Int32(clamping: max(0, min(wait, 50))))
             var actions: [LocalDiscoveryAction] = []
             for packet in service.receive() {
-                discovery.receive(
-                    packet.bytes, from: packet.source, interface: packet.interface,
-                    toGroup: packet.toGroup, at: SystemClock.boot(), random: &random,
-                    into: &actions)
+                withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                    discovery.receive(
+                        packet.bytes, from: packet.source, interface: packet.interface,
+                        toGroup: packet.toGroup, &$0)
+                }
             }
-            discovery.timeout(at: SystemClock.boot(), random: &random, into: &actions)
+            withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                discovery.timeout(&$0)
+            }
             carryOut(actions)
             if isDone(self) { return }
         }
@@ -202,7 +207,7 @@ private final class DiscoveryNode {
 
     func shutDown() {
         var actions: [LocalDiscoveryAction] = []
-        discovery.shutDown(into: &actions)
+        withCoreContext(into: &actions) { discovery.shutDown(&$0) }
         carryOut(actions)
     }
 

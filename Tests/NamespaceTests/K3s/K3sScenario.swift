@@ -9,15 +9,15 @@ struct K3sScenario {
     private var statuses: [ClusterStatus]
 
     /// Starts the nodes in random order and expects them to bootstrap one cluster.
-    init(founding cluster: ClusterLab) async throws {
+    init(bootstrapping cluster: ClusterLab) async throws {
         self.cluster = cluster
         let begin = ContinuousClock.now
-        let start = FoundingTimes.bootTime()
+        let start = BootstrapTimes.bootTime()
         try await cluster.start(cluster.lab.inRandomOrder(cluster.nodes))
         statuses = try await cluster.settle(
             cluster.nodes, servers: 3, agents: 2, within: .seconds(240))
         measured("five machines, three servers of K3s, two agents", since: begin)
-        try FoundingTimes(cluster.nodes, since: start).tell()
+        try BootstrapTimes(cluster.nodes, since: start).tell()
         #expect(Set(statuses.map(\.cluster.founder)).count == 1)
         let founders = nodes.filter { $0.log.contains("this node is bootstrapping the cluster") }
         #expect(founders.count == 1, "\(founders.map(\.name))")

@@ -13,7 +13,7 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"], kind: .k3s
         ) { cluster in
-            let scenario = try await K3sScenario(founding: cluster)
+            let scenario = try await K3sScenario(bootstrapping: cluster)
             try await scenario.onlyDropInsWereWritten()
             try await scenario.kubernetesKnowsEveryMachine()
             try await scenario.expectNoSecretLeaks()

@@ -50,8 +50,8 @@ import Testing
     @Test("The presence of the etcd WAL determines how a server starts")
     func walDeterminesStartMode() async throws {
         try await withStandIn { first, second in
-            let founding = ["server", "--cluster-init", "--token", "mine"]
-            try await first.isReady(try first.start(founding))
+            let bootstrapping = ["server", "--cluster-init", "--token", "mine"]
+            try await first.isReady(try first.start(bootstrapping))
             let authority = first.read("server/tls/server-ca.crt")
             try await first.stop()
 
@@ -72,7 +72,7 @@ import Testing
             #expect(!FileManager.default.fileExists(atPath: first.wal))
 
             // Without the WAL, --cluster-init silently creates a new cluster and CA.
-            try await first.isReady(try first.start(founding))
+            try await first.isReady(try first.start(bootstrapping))
             #expect(first.read("server/tls/server-ca.crt") != authority)
             try await first.stop()
 

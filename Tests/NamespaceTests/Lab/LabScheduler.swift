@@ -1,5 +1,5 @@
-import Prerequisites
 import Foundation
+import Prerequisites
 
 /// The load of a running lab. All tests start at once, so without scheduling a two-core machine
 /// would run dozens of clusters and all would time out.

@@ -1,6 +1,6 @@
-import Prerequisites
 import Foundation
 import Glibc
+import Prerequisites
 import Testing
 
 /// Attacks on a mesh from its own LAN.

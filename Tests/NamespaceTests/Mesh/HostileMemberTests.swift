@@ -142,7 +142,7 @@ extension ClusterNode {
     /// Returns the bytes written to disk, excluding the bootstrap log, which only the lab enables
     /// and which records every frame.
     fileprivate func writtenState() throws -> Int {
-        let size = try FileManager.default.attributesOfItem(atPath: foundingLog)[.size] as? Int
+        let size = try FileManager.default.attributesOfItem(atPath: bootstrapLog)[.size] as? Int
         return try bytesWritten(#require(daemon)) - #require(size)
     }
 

@@ -48,7 +48,7 @@ struct OptionSpellingTests {
     @Test("A stored file may have founding-log for bootstrap-log")
     func bootstrapLogAlias() throws {
         for key in ["bootstrap-log", "founding-log"] {
-            #expect(try resolve(file: "\(key): /log").foundingLog == "/log")
+            #expect(try resolve(file: "\(key): /log").bootstrapLog == "/log")
         }
         let both = problems(file: "bootstrap-log: /a\nfounding-log: /b")
         #expect(both.count == 1 && both[0].contains("are the same option"))

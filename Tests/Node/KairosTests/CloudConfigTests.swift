@@ -1,6 +1,6 @@
-import ClusterPlan
+import Bootstrap
+import ClusterModel
 import Configuration
-import Consensus
 import Cryptography
 import Kairos
 import MeshBase
@@ -87,7 +87,7 @@ struct CloudConfigTests {
              network_token: "\(networkToken)"
             """)
         let token = try #require(settings.token)
-        #expect(token.policy == GenesisPolicy(voterLimit: 2, servers: 1))
+        #expect(token.policy == BootstrapPolicy(voterLimit: 2, servers: 1))
         #expect(
             try NetworkToken(parsing: token.text).hasLocalPolicy, "the provider stores the text")
         #expect(settings.said(.cluster) == ["k3s"] && settings.said(.dht) == ["off"])
@@ -101,9 +101,9 @@ struct CloudConfigTests {
     func highAvailability() throws {
         let text = "p2p:\n  network_token: \(networkToken)\n  auto:\n    ha:\n      master_nodes: "
         let policy = try settings(text + "2").token?.policy
-        #expect(policy == GenesisPolicy(voterLimit: 3, servers: 3))
+        #expect(policy == BootstrapPolicy(voterLimit: 3, servers: 3))
         let more = try settings(text + "2\n  minimum_nodes: 5").token?.policy
-        #expect(more == GenesisPolicy(voterLimit: 5, servers: 3))
+        #expect(more == BootstrapPolicy(voterLimit: 5, servers: 3))
         #expect(try settings(text + "0").token?.policy?.servers == 1)
         let found = problems(text + "1")
         #expect(found.count == 1 && found[0].hasPrefix("0.yaml:5: p2p.auto.ha.master_nodes: "))
@@ -147,7 +147,7 @@ struct CloudConfigTests {
     @Test("A native token keeps its policy, and conflicting keys get warnings")
     func nativeTokenKeepsPolicy() throws {
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 5)
+        request.policy = BootstrapPolicy(voterLimit: 5)
         var random = SeededGenerator(seed: 1)
         let own = try NetworkToken.make(request, random: &random).token
         let settings = try settings(

@@ -1,6 +1,6 @@
-import ClusterPlan
+import Bootstrap
+import ClusterModel
 import Configuration
-import Consensus
 import Kairos
 import MeshBase
 import MeshNode

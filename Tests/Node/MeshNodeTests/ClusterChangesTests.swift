@@ -1,5 +1,4 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -26,7 +25,8 @@ struct ClusterChangesTests {
 
     @Test("A joiner whose first probes get no response logs no warning")
     func slowFirstProbe() throws {
-        var options = SimulationOptions(seed: 11, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        var options = SimulationOptions(
+            seed: 11, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
         (options.agents, options.startDelays) = (1, [3: .seconds(40)])
         let world = Simulation(options: options)
         var observer = ClusterChanges()
@@ -47,7 +47,8 @@ struct ClusterChangesTests {
         arguments: [(FindingCode.serverFailing, 60), (.agentFailing, 30)])
     func recoveryIsQuiet(code: FindingCode, seconds: Int) throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(
+                seed: 11, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
         var observers = [ClusterChanges()]
         _ = messages(&observers, in: world, seconds: 60)
         world.crash(1, downTime: .seconds(600))
@@ -68,7 +69,8 @@ struct ClusterChangesTests {
     @Test("A server and an agent each log a lost quorum and its return once, and a start is quiet")
     func outageAndRecovery() throws {
         let world = Simulation(
-            options: SimulationOptions(seed: 11, machines: 4, policy: GenesisPolicy(voterLimit: 3)))
+            options: SimulationOptions(
+                seed: 11, machines: 4, policy: BootstrapPolicy(voterLimit: 3)))
         world.requireDatastoreQuorum()
         var observers = [ClusterChanges](repeating: ClusterChanges(), count: 4)
         for log in messages(&observers, in: world, seconds: 120) {

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Foundation
 import MeshBase
 import MeshNode
@@ -82,11 +82,11 @@ struct EdgevpnTokenTests {
     @Test("The request changes the derived token's policy but not its mesh")
     func requestChangesOnlyPolicy() throws {
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         let three = try #require(try EdgevpnToken.token(from: text, request: request))
-        request.policy = GenesisPolicy(voterLimit: 5)
+        request.policy = BootstrapPolicy(voterLimit: 5)
         let five = try #require(try EdgevpnToken.token(from: text, request: request))
-        #expect(three.policy == GenesisPolicy(voterLimit: 3))
+        #expect(three.policy == BootstrapPolicy(voterLimit: 3))
         #expect(three.meshID == five.meshID && three.root == five.root)
         #expect(three.discoverySecret.exposedCopy() == five.discoverySecret.exposedCopy())
         #expect(three.text != five.text)

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import MeshBase
 import MeshNode
@@ -61,7 +61,7 @@ struct EvolutionTests {
     @Test("`token grow` preserves fields that a later release added")
     func token() throws {
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         let plain = try NetworkToken.make(request, random: &random).token
         var layout = try #require([UInt8](base64URL: plain.text.dropFirst(5)))

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Ledger
 import Membership
@@ -41,17 +41,21 @@ private struct Liar {
     /// Returns its ledger entries: its certificate and, with an address, its machine record.
     mutating func entries(claiming address: IPAddress?) throws -> [LedgerEntry] {
         var actions: [LedgerAction] = []
-        let certificate = try ledger.put(
-            bucket: LedgerBucket.members, key: LedgerBucket.certificateKey,
-            value: certificate.encode(), at: .zero, random: &random, into: &actions)
+        let certificate = try withCoreContext(at: .zero, random: &random, into: &actions) {
+            try ledger.put(
+                bucket: LedgerBucket.members, key: LedgerBucket.certificateKey,
+                value: self.certificate.encode(), &$0)
+        }
         guard let address else { return [certificate] }
         let record = MachineRecord(
             hostname: "liar", ipv4: address, priority: .used, endpoints: [])
         return [
             certificate,
-            try ledger.put(
-                bucket: MachineRecord.bucket, key: MachineRecord.key, value: record.encode(),
-                at: .zero, random: &random, into: &actions),
+            try withCoreContext(at: .zero, random: &random, into: &actions) {
+                try ledger.put(
+                    bucket: MachineRecord.bucket, key: MachineRecord.key, value: record.encode(),
+                    &$0)
+            },
         ]
     }
 
@@ -63,8 +67,9 @@ private struct Liar {
 
     mutating func write(_ bucket: String, _ key: String, _ value: [UInt8]) throws -> LedgerEntry {
         var actions: [LedgerAction] = []
-        return try ledger.put(
-            bucket: bucket, key: key, value: value, at: .zero, random: &random, into: &actions)
+        return try withCoreContext(at: .zero, random: &random, into: &actions) {
+            try ledger.put(bucket: bucket, key: key, value: value, &$0)
+        }
     }
 
     /// Returns a member that would win `address` if only hashes decided.
@@ -144,7 +149,9 @@ struct FalseClaimTests {
         phone.setPeer(TunnelPeerConfiguration(publicKey: server, endpoint: socketAddress))
         var random = SeededGenerator(seed: 1)
         var said: [TunnelAction] = []
-        phone.connect(server, at: world.clock(of: 0), random: &random, into: &said)
+        withCoreContext(at: world.clock(of: 0), random: &random, into: &said) {
+            phone.connect(server, &$0)
+        }
         var answers: [NodeAction] = []
         for case .send(let initiation, _) in said {
             node.receive(
@@ -325,7 +332,7 @@ struct FalseClaimTests {
         throws
     {
         var options = SimulationOptions(seed: 7, machines: 3)
-        if isServer { options.policy = GenesisPolicy(voterLimit: 3) }
+        if isServer { options.policy = BootstrapPolicy(voterLimit: 3) }
         let world = Simulation(options: options)
         world.run(until: world.now + .seconds(180))
         let victim = try #require(world.node(of: 1))
@@ -380,7 +387,7 @@ struct FalseClaimTests {
     @Test("A new server keeps its address against a false claim")
     func newServerAddressSurvivesFalseClaim() throws {
         var options = SimulationOptions(seed: 8, machines: 3)
-        options.policy = GenesisPolicy(voterLimit: 3)
+        options.policy = BootstrapPolicy(voterLimit: 3)
         let world = Simulation(options: options)
         try #require(
             world.run(until: world.now + .seconds(110)) { $0.clusterMembers.servers == 3 })
@@ -421,7 +428,7 @@ struct FalseClaimTests {
         var now = world.clock(of: 0)
         var hellos: [PathAction] = []
         paths.addCandidate(locations[0], source: .configured, at: now.boot)
-        paths.timeout(at: now.boot, random: &random, into: &hellos)
+        withCoreContext(at: now.boot, random: &random, into: &hellos) { paths.timeout(&$0) }
         guard case .send(let hello, _)? = hellos.first else {
             Issue.record("no hello")
             return

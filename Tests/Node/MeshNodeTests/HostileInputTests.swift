@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import MeshBase
 import MeshNode
@@ -22,7 +22,7 @@ private struct Stage {
     init() throws {
         let world = Simulation(
             options: SimulationOptions(
-                seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+                seed: 11, machines: 3, policy: BootstrapPolicy(voterLimit: 3)))
         let isReady = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }
         try #require(isReady, "\(world.traceTail())")
         let node = try #require(world.node(of: 0))
@@ -159,7 +159,7 @@ func ignoresStaleHostReports() throws {
     let reports: [HostReport] = [
         .evicted(memberID: 9), .requestMade([1, 2, 3]), .startFailed(.removed, reason: "late"),
         .founded(ClusterIdentity(generation: 7, caHash: .zero)),
-        .foundingFailed(generation: 1, reason: "late"),
+        .bootstrapFailed(generation: 1, reason: "late"),
         .running(ClusterIdentity(generation: 7, caHash: .zero), .agent),
         .admitted(joiner: nobody, nonce: [], role: .server, sealed: []),
         .refused(joiner: nobody, nonce: [], .wrongCluster),

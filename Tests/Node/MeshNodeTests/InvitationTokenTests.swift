@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -15,7 +15,7 @@ struct InvitationTokenTests {
 
     init() throws {
         var request = TokenRequest()
-        request.policy = GenesisPolicy(voterLimit: 3)
+        request.policy = BootstrapPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         (token, rootKey) = try NetworkToken.make(request, random: &random)
     }

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -8,7 +8,7 @@ import Prerequisites
 import Testing
 
 private func makeToken(
-    seed: UInt64 = 1, policy: GenesisPolicy? = GenesisPolicy(voterLimit: 3)
+    seed: UInt64 = 1, policy: BootstrapPolicy? = BootstrapPolicy(voterLimit: 3)
 ) throws -> (token: NetworkToken, rootKey: SigningKey) {
     var request = TokenRequest()
     request.name = "test-mesh"
@@ -41,7 +41,7 @@ func tokenRoundTripsThroughText() throws {
     #expect(parsed.mtu == 1_400)
     #expect(parsed.dht == .private)
     #expect(parsed.peerHints == ["vpn.example:41641", "[fd00::1]:7"])
-    #expect(parsed.policy == GenesisPolicy(voterLimit: 3))
+    #expect(parsed.policy == BootstrapPolicy(voterLimit: 3))
     #expect(parsed.ipv4Range.description == "10.1.0.0/16")
     #expect(parsed.discoverySecret.exposedCopy() == token.discoverySecret.exposedCopy())
     #expect(parsed.admissionSecret.exposedCopy() == token.admissionSecret.exposedCopy())
@@ -124,7 +124,7 @@ func tokenRequiresAdminSignature() throws {
     let (foreign, foreignRoot) = try makeToken(seed: 2)
 
     var otherPolicy = token
-    otherPolicy.policy = GenesisPolicy(voterLimit: 5)
+    otherPolicy.policy = BootstrapPolicy(voterLimit: 5)
     #expect(throws: TokenProblem.badSignature("bootstrap policy")) {
         _ = try NetworkToken(parsing: otherPolicy.text)
     }
@@ -176,9 +176,9 @@ func growthTokenCannotCertifyVoters() throws {
     #expect(grown.policy == token.policy)
     // No key in the grown token can issue a voter certificate.
     #expect(grown.issuers.allSatisfy { !$0.delegation.roles.contains(.voter) })
-    let founding = try #require(token.issuer(for: [.member, .voter]))
+    let bootstrapping = try #require(token.issuer(for: [.member, .voter]))
     for grownIssuer in grown.issuers {
-        #expect(grownIssuer.key.publicKey != founding.key.publicKey)
+        #expect(grownIssuer.key.publicKey != bootstrapping.key.publicKey)
     }
 }
 

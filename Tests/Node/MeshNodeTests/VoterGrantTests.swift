@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -14,7 +14,7 @@ struct VoterGrantTests {
 
     private static func makeToken() throws -> (token: NetworkToken, rootKey: SigningKey) {
         var request = TokenRequest()
-        request.policy = GenesisPolicy(mode: .voters, voterLimit: 3)
+        request.policy = BootstrapPolicy(mode: .voters, voterLimit: 3)
         var random = SeededGenerator(seed: 5)
         return try NetworkToken.make(request, random: &random)
     }

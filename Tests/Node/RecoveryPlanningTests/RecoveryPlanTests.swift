@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import MeshBase
 import MeshNode
@@ -21,13 +21,13 @@ private let (old, new, keeper) = (key(1).publicKey, key(2).publicKey, key(3).pub
 struct RecoveryPlanTests {
     private let production = KnownCluster(
         id: BootstrapID(generation: 1, founder: old), founder: old, caHash: .zero)
-    private var duties: DutyReport
+    private var duties: AppointmentReport
     private var log = AdminLogInstance(AdminLogConfiguration(meshID: meshID, root: root.publicKey))
     private var revoked: Set<NodeID> = []
     private var offline: [NodeID] = []
 
     init() {
-        duties = DutyReport(datastore: "etcd", cluster: production)
+        duties = AppointmentReport(datastore: "etcd", cluster: production)
         duties.policyHash = .zero
     }
 
@@ -90,7 +90,7 @@ struct RecoveryPlanTests {
         datastore: String = "etcd"
     ) -> RecoveryIntent {
         let manifest = BackupManifest(
-            datastore: datastore, generation: generation, caHash: .zero, facts: GenesisFacts(),
+            datastore: datastore, generation: generation, caHash: .zero, facts: BootstrapFacts(),
             hostname: "old", certificate: [])
         let mesh = MeshBackup(
             owner: owner.publicKey, adminLog: entries, ledger: [], discoverySecret: nil)
@@ -117,7 +117,7 @@ struct RecoveryPlanTests {
         #expect(replaced(by: aware) == [production.historyID()])
         #expect(aware.risks.map(\.requires) == [.confirmation])
         for order in aware.orders(signedWith: root, meshID: meshID) {
-            #expect(try FoundingOrder(decoding: order.encoded) == order)
+            #expect(try BootstrapOrder(decoding: order.encoded) == order)
         }
     }
 

@@ -1,5 +1,5 @@
-import NetAddress
 import HostNetwork
+import NetAddress
 import Testing
 
 @Test func linkLocalNameserversKeepScope() throws {

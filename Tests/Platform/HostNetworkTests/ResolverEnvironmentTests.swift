@@ -1,5 +1,5 @@
-import NetAddress
 import HostNetwork
+import NetAddress
 import Testing
 
 @Suite("A resolver is joined unasked only where nothing is lost") struct ResolverEnvironmentTests {

@@ -1,7 +1,7 @@
 import Configuration
+import HostNetwork
 import LinuxIO
 import NetAddress
-import HostNetwork
 import Testing
 
 @Suite("The resolver plan") struct ResolverPlanTests {

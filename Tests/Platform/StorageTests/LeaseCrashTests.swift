@@ -1,4 +1,5 @@
-import Consensus
+import Bootstrap
+import Leases
 import MeshBase
 import Prerequisites
 import SimulationSupport
@@ -36,15 +37,16 @@ struct LeaseCrashTests {
         /// - Returns: the lease number that `session` acquired, or `nil` if it got no lease.
         mutating func elect(_ session: UInt64, generation: UInt32 = 1) throws -> UInt64? {
             var actions: [LeaseAction] = []
-            board.founded(
-                generation: generation, founder: Self.node, at: now, random: &random,
-                into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                board.founded(generation: generation, founder: Self.node, &$0)
+            }
             try carryOut(actions)
             // Twice as long as a voter's wait after startup.
             for _ in 0..<200 {
                 actions = []
-                let status = board.campaign(
-                    "job", session: session, at: now, random: &random, into: &actions)
+                let status = withCoreContext(at: now, random: &random, into: &actions) {
+                    board.campaign("job", session: session, &$0)
+                }
                 try carryOut(actions)
                 if status.phase == .held { return status.number }
                 now = now + .milliseconds(200)

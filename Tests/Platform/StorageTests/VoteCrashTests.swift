@@ -1,9 +1,10 @@
-import Consensus
+import Bootstrap
 import MeshBase
 import Prerequisites
 import SimulationSupport
 import Storage
 import Testing
+import Voting
 
 /// A voter responds to two competing proposers while it suffers an I/O error or a power loss at
 /// every write, sync and rename. Its responses across all restarts must be those of a voter that
@@ -20,7 +21,7 @@ struct VoteCrashTests {
         var problems: [String] = []
 
         mutating func receive(_ bytes: [UInt8], asked value: RegisterValue) {
-            guard let message = try? FoundingMessage(decoding: bytes) else {
+            guard let message = try? BootstrapMessage(decoding: bytes) else {
                 return problems.append("a message that is none")
             }
             switch message.body {
@@ -57,10 +58,10 @@ struct VoteCrashTests {
 
     /// One run of the voter, from loading its disk until a failure.
     struct VoterRun {
-        static let policy = GenesisPolicy(voterLimit: 3)
+        static let policy = BootstrapPolicy(voterLimit: 3)
         static let voter = NodeID.numbered(0)
         let register: RegisterFile
-        var founding: Founding
+        var bootstrapping: BootstrapElection
         var random = SeededGenerator(seed: 1)
         var now = BootInstant.zero + .seconds(1)
 
@@ -69,39 +70,43 @@ struct VoteCrashTests {
             register = try RegisterFile(
                 name: "founding", kind: FileKind(tag: "EVfo", version: 1), slotSize: 4096,
                 in: directory)
-            let configuration = FoundingConfiguration(
+            let configuration = BootstrapConfiguration(
                 meshID: [UInt8](repeating: 7, count: 16), policy: Self.policy, node: Self.voter,
                 isVoter: true, isDurable: true, mayFound: false, hasLocalData: false)
-            founding = Founding(
+            bootstrapping = BootstrapElection(
                 configuration: configuration, restoring: register.value, at: now,
                 signer: KeyedHashSigner(node: Self.voter))
         }
 
         mutating func meet(_ rivals: [NodeID], _ observed: inout ResponseLog) throws {
-            founding.setReachable(rivals)
+            bootstrapping.setReachable(rivals)
             for rival in rivals {
-                var actions: [FoundingAction] = []
-                founding.voterSeen(rival, at: now, random: &random, into: &actions)
+                var actions: [BootstrapAction] = []
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    bootstrapping.voterSeen(rival, &$0)
+                }
                 try carryOut(actions, &observed, .claim(Claim(owner: rival)))
             }
         }
 
         mutating func ask(
-            _ body: FoundingMessage.Body, from rival: NodeID, _ observed: inout ResponseLog
+            _ body: BootstrapMessage.Body, from rival: NodeID, _ observed: inout ResponseLog
         ) throws {
             now = now + .milliseconds(10)
-            let message = FoundingMessage(
+            let message = BootstrapMessage(
                 policyHash: Self.policy.hash, generation: 1, body: body)
             let bytes = message.encode(
                 meshID: [UInt8](repeating: 7, count: 16), signer: KeyedHashSigner(node: rival))
-            var actions: [FoundingAction] = []
-            founding.receive(bytes, from: rival, at: now, random: &random, into: &actions)
+            var actions: [BootstrapAction] = []
+            withCoreContext(at: now, random: &random, into: &actions) {
+                bootstrapping.receive(bytes, from: rival, &$0)
+            }
             try carryOut(actions, &observed, .claim(Claim(owner: rival)))
         }
 
         /// Like the runtime, executes actions in order and stops after a failed write.
         private func carryOut(
-            _ actions: [FoundingAction], _ observed: inout ResponseLog, _ value: RegisterValue
+            _ actions: [BootstrapAction], _ observed: inout ResponseLog, _ value: RegisterValue
         ) throws {
             for action in actions {
                 switch action {

@@ -39,9 +39,10 @@ struct AllocationTests {
                 ResourceRecord(
                     asked.message.questions[0].name, .address(.v4(0xC633_6401)), ttl: 3_600)
             ]
-            bench.resolver.receive(
-                reply: reply.encoded(), exchange: asked.exchange, from: asked.upstream,
-                at: bench.now, random: &bench.random, into: &bench.actions)
+            withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+                bench.resolver.receive(
+                    reply: reply.encoded(), exchange: asked.exchange, from: asked.upstream, &$0)
+            }
         }
         bench.actions.removeAll(keepingCapacity: true)
         let rounds = 1_000

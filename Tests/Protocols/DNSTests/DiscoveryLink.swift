@@ -56,8 +56,9 @@ struct DiscoveryLink {
         found.append([])
         lost.append([])
         var actions: [LocalDiscoveryAction] = []
-        nodes[node].setInterfaces(
-            [DiscoveryLink.interface(node)], at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            nodes[node].setInterfaces([DiscoveryLink.interface(node)], &$0)
+        }
         perform(actions, by: node)
         return node
     }
@@ -104,7 +105,9 @@ struct DiscoveryLink {
 
     mutating func setInterfaces(_ interfaces: [DiscoveryInterface], of node: Int) {
         var actions: [LocalDiscoveryAction] = []
-        nodes[node].setInterfaces(interfaces, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            nodes[node].setInterfaces(interfaces, &$0)
+        }
         perform(actions, by: node)
     }
 
@@ -120,7 +123,9 @@ struct DiscoveryLink {
             for flight in due { deliver(flight) }
             for node in nodes.indices where nodes[node].deadline.map({ $0 <= now }) ?? false {
                 var actions: [LocalDiscoveryAction] = []
-                nodes[node].timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    nodes[node].timeout(&$0)
+                }
                 perform(actions, by: node)
             }
         }
@@ -139,9 +144,9 @@ struct DiscoveryLink {
         _ bytes: [UInt8], from source: SocketAddress, at node: Int, toGroup: Bool = true
     ) {
         var actions: [LocalDiscoveryAction] = []
-        nodes[node].receive(
-            bytes, from: source, interface: 2, toGroup: toGroup, at: now, random: &random,
-            into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            nodes[node].receive(bytes, from: source, interface: 2, toGroup: toGroup, &$0)
+        }
         perform(actions, by: node)
     }
 

@@ -1,3 +1,4 @@
+import CoreInputs
 import DNS
 import MeshBase
 import NetAddress
@@ -91,8 +92,9 @@ struct DiscoveryTests {
                     texts: [Array("n=\(run)".utf8)]),
                 random: &link.random)
             var actions: [LocalDiscoveryAction] = []
-            link.nodes[1].setInterfaces(
-                [DiscoveryLink.interface(1)], at: link.now, random: &link.random, into: &actions)
+            withCoreContext(at: link.now, random: &link.random, into: &actions) {
+                link.nodes[1].setInterfaces([DiscoveryLink.interface(1)], &$0)
+            }
             link.perform(actions, by: 1)
             link.run(.seconds(3))
         }
@@ -107,7 +109,7 @@ struct DiscoveryTests {
         link.run(.seconds(10))
         var actions: [LocalDiscoveryAction] = []
         let instance = link.nodes[0].instance
-        link.nodes[0].shutDown(into: &actions)
+        withCoreContext(into: &actions) { link.nodes[0].shutDown(&$0) }
         link.perform(actions, by: 0)
         link.run(.seconds(2))
         #expect(link.lost[1] == [instance])

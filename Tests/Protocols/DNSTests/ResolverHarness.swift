@@ -38,13 +38,14 @@ struct ResolverHarness {
     }
 
     mutating func send(_ bytes: [UInt8], from client: DNSClient = ResolverHarness.client(1000)) {
-        resolver.receive(
-            query: bytes, from: client, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            resolver.receive(query: bytes, from: client, &$0)
+        }
     }
 
     mutating func pass(_ duration: Duration) {
         now = now + duration
-        resolver.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { resolver.timeout(&$0) }
     }
 
     /// Removes and returns the first upstream query in the actions.
@@ -65,9 +66,10 @@ struct ResolverHarness {
     }
 
     mutating func deliver(_ query: UpstreamQuery, _ bytes: [UInt8], from: SocketAddress? = nil) {
-        resolver.receive(
-            reply: bytes, exchange: query.exchange, from: from ?? query.upstream, at: now,
-            random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            resolver.receive(
+                reply: bytes, exchange: query.exchange, from: from ?? query.upstream, &$0)
+        }
     }
 
     /// Removes and returns all replies in the actions.

@@ -24,10 +24,10 @@ struct BeaconTests {
         dht.add(
             nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
             member: SigningKey(seed: secret(UInt8(number))).publicKey, secret: secret(mesh))
-        dht.with(nodeAddress(number)) { agent, now, _, _ in
+        dht.with(nodeAddress(number)) { agent, context in
             agent.setClientOnly(true)
-            agent.setIsolated(false, at: now.boot)
-            agent.setBeaconRole(role, at: now.boot)
+            agent.setIsolated(false, at: context.now.boot)
+            agent.setBeaconRole(role, at: context.now.boot)
         }
     }
 
@@ -50,9 +50,9 @@ struct BeaconTests {
     mutating func closedToken() {
         add(101, as: .writer)
         let rotated = secret(9)
-        dht.with(nodeAddress(101)) { agent, now, _, _ in
-            agent.setRotatedSecret(rotated, at: now.boot)
-            agent.setPublishesUnderToken(false, at: now.boot)
+        dht.with(nodeAddress(101)) { agent, context in
+            agent.setRotatedSecret(rotated, at: context.now.boot)
+            agent.setPublishesUnderToken(false, at: context.now.boot)
         }
         // DHT nodes have dropped the first value by then.
         dht.run(for: .seconds(3 * 3_600))

@@ -1,3 +1,4 @@
+import CoreInputs
 import Kademlia
 import MeshBase
 import NetAddress
@@ -54,9 +55,9 @@ struct BootstrapTests {
         /// Looks up a target and writes to the nodes that the lookup selects.
         mutating func announce() {
             var actions: [DHTAction] = []
-            _ = node.findPeers(
-                of: BootstrapTests.target, announcing: 7, at: BootstrapTests.start,
-                random: &random, into: &actions)
+            _ = withCoreContext(at: BootstrapTests.start, random: &random, into: &actions) {
+                node.findPeers(of: BootstrapTests.target, announcing: 7, &$0)
+            }
             while !actions.isEmpty {
                 guard case .send(let bytes, let target, _) = actions.removeFirst(),
                     let message = try? KRPCMessage(decoding: bytes),
@@ -68,9 +69,9 @@ struct BootstrapTests {
                 let reply = KRPCMessage(
                     transaction: message.transaction, body: .response(response),
                     isReadOnly: echoesReadOnly)
-                node.receive(
-                    reply.encoded, from: target, at: BootstrapTests.start, random: &random,
-                    into: &actions)
+                withCoreContext(at: BootstrapTests.start, random: &random, into: &actions) {
+                    node.receive(reply.encoded, from: target, &$0)
+                }
             }
         }
     }

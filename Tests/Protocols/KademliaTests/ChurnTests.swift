@@ -83,7 +83,7 @@ struct ChurnTests {
             let item = MutableItem(signing: .text("x"), with: signer, salt: salt, sequence: 1)
             let get = { (dht: inout VirtualDHT, address: SocketAddress) in
                 dht.walk(address) {
-                    $0.get(signer.publicKey, salt: salt, at: $1, random: &$2, into: &$3)
+                    $0.get(signer.publicKey, salt: salt, &$1)
                 }
             }
             guard let walk = get(&dht, pair[0]) else { continue }

@@ -70,7 +70,7 @@ struct CrowdTests {
         let read = { (dht: inout VirtualDHT, index: Int) in
             try #require(
                 dht.walk(nodeAddress(index)) {
-                    $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
+                    $0.get(signer.publicKey, salt: [], &$1)
                 })
         }
         let before = try read(&dht, 7)
@@ -103,7 +103,7 @@ struct CrowdTests {
             }
         }
         let found = try #require(
-            dht.walk(nodeAddress(7)) { $0.get(target, at: $1, random: &$2, into: &$3) })
+            dht.walk(nodeAddress(7)) { $0.get(target, &$1) })
         #expect(found.walk.storageNodes >= 8)
     }
 
@@ -128,7 +128,7 @@ struct CrowdTests {
             return Array(chain.dropFirst(Int(liar.port)).prefix(1))
         }
         let target = try #require(KademliaID([UInt8](repeating: 0, count: 20)))
-        let found = dht.walk(nodeAddress(0)) { $0.get(target, at: $1, random: &$2, into: &$3) }
+        let found = dht.walk(nodeAddress(0)) { $0.get(target, &$1) }
         #expect(found != nil && farthest == 200, "\(farthest) were asked")
     }
 
@@ -145,7 +145,7 @@ struct CrowdTests {
         for _ in 0..<4 {
             let begin = dht.now
             _ = dht.walk(nodeAddress(0)) {
-                $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
+                $0.get(signer.publicKey, salt: [], &$1)
             }
             waited.append(dht.now - begin)
             dht.run(for: .seconds(10))
@@ -211,7 +211,7 @@ struct CrowdTests {
         dht.observer = { if $0 == member, $1 == silent { sent.append($2) } }
         for round in UInt8(0)..<30 {
             _ = dht.walk(member) {
-                $0.get(signer.publicKey, salt: [round], at: $1, random: &$2, into: &$3)
+                $0.get(signer.publicKey, salt: [round], &$1)
             }
             dht.run(for: .seconds(3))
         }

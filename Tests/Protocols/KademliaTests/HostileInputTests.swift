@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Kademlia
 import MeshBase
@@ -38,9 +39,11 @@ struct HostileInputTests {
         random: inout SeededGenerator
     ) -> KRPCMessage.Body? {
         var actions: [DHTAction] = []
-        node.receive(
-            query(method, id: KademliaID(random: &random), isReadOnly: true), from: source,
-            at: start, random: &random, into: &actions)
+        withCoreContext(at: start, random: &random, into: &actions) {
+            node.receive(
+                query(method, id: KademliaID(random: &$0.random), isReadOnly: true), from: source,
+                &$0)
+        }
         return answers(actions).first?.body
     }
 
@@ -68,7 +71,9 @@ struct HostileInputTests {
         var before = StateSnapshot(node)
         for input in inputs {
             var actions: [DHTAction] = []
-            node.receive(input, from: nodeAddress(3), at: start, random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) {
+                node.receive(input, from: nodeAddress(3), &$0)
+            }
             let after = StateSnapshot(node)
             // A mutation may produce a valid query, which can trigger a verification ping.
             if case .dropped? = actions.first {
@@ -162,7 +167,7 @@ struct HostileInputTests {
         // On the public DHT, a node starts to serve after 15 minutes.
         var now = start + .seconds(16 * 60)
         var actions: [DHTAction] = []
-        node.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         #expect(node.status.isServing)
         var sent = 0
         for index in 0..<20_000 {
@@ -173,9 +178,9 @@ struct HostileInputTests {
             let method: KRPCQuery.Method =
                 index % 2 == 0 ? .getPeers(infoHash: target) : .findNode(target: target)
             actions = []
-            node.receive(
-                query(method, id: KademliaID(random: &random)), from: source, at: now,
-                random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                node.receive(query(method, id: KademliaID(random: &$0.random)), from: source, &$0)
+            }
             for case .send(let bytes, _, _) in actions { sent += bytes.count }
         }
         // Over ten seconds: the burst, then 8 kB/s, plus two verification pings per second.
@@ -193,18 +198,23 @@ struct HostileInputTests {
             let value = StoredValue.immutable(Bencode.bytes(random.bytes(100)).encoded)
             let source = nodeAddress(1)
             var actions: [DHTAction] = []
-            node.receive(
-                query(
-                    .get(target: value.target, sequence: nil), id: KademliaID(random: &random),
-                    isReadOnly: true), from: source, room: 1_000, at: now, random: &random,
-                into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                node.receive(
+                    query(
+                        .get(target: value.target, sequence: nil),
+                        id: KademliaID(random: &$0.random),
+                        isReadOnly: true), from: source, room: 1_000, &$0)
+            }
             guard case .response(let response) = answers(actions).first?.body,
                 let token = response.token
             else { continue }
-            node.receive(
-                query(
-                    .put(value, comparing: nil, token: token), id: KademliaID(random: &random),
-                    isReadOnly: true), from: source, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                node.receive(
+                    query(
+                        .put(value, comparing: nil, token: token),
+                        id: KademliaID(random: &$0.random),
+                        isReadOnly: true), from: source, &$0)
+            }
         }
         #expect(node.status.storedItems == 500)
     }
@@ -215,17 +225,20 @@ struct HostileInputTests {
         var node = node(.plain, random: &random)
         for isReadOnly in [true, false] {
             var actions: [DHTAction] = []
-            node.receive(
-                query(.ping, id: KademliaID(random: &random), isReadOnly: isReadOnly),
-                from: nodeAddress(1), at: start, random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) {
+                node.receive(
+                    query(.ping, id: KademliaID(random: &$0.random), isReadOnly: isReadOnly),
+                    from: nodeAddress(1), &$0)
+            }
             // One response, plus a verification ping unless the sender is read-only.
             #expect(answers(actions).count == (isReadOnly ? 1 : 2))
         }
         var quiet = self.node(.world, random: &random)
         var actions: [DHTAction] = []
-        quiet.receive(
-            query(.ping, id: KademliaID(random: &random)), from: nodeAddress(1), at: start,
-            random: &random, into: &actions)
+        withCoreContext(at: start, random: &random, into: &actions) {
+            quiet.receive(
+                query(.ping, id: KademliaID(random: &$0.random)), from: nodeAddress(1), &$0)
+        }
         #expect(answers(actions).isEmpty)
     }
 
@@ -238,9 +251,9 @@ struct HostileInputTests {
                 .findNode(target: KademliaID(random: &random)), id: KademliaID(random: &random),
                 isReadOnly: true)
             var actions: [DHTAction] = []
-            node.receive(
-                message, from: nodeAddress(1), room: max(room, message.count), at: start,
-                random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) {
+                node.receive(message, from: nodeAddress(1), room: max(room, message.count), &$0)
+            }
             #expect(answers(actions).count == 1)
             for case .send(let bytes, _, _) in actions {
                 #expect(bytes.count <= max(room, message.count))

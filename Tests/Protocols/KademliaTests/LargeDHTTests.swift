@@ -16,7 +16,9 @@ struct LargeDHTTests {
             nodeAddress(number), rules: .world, bootstrap: [LargeDHT.router],
             member: signer.publicKey,
             secret: SecretBytes(copying: [UInt8](repeating: mesh, count: 32)))
-        dht.with(nodeAddress(number)) { agent, now, _, _ in agent.setEffort(effort, at: now.boot) }
+        dht.with(nodeAddress(number)) { agent, context in
+            agent.setEffort(effort, at: context.now.boot)
+        }
     }
 
     @Test("Two homes exchange signals and records", arguments: [0.15, 0.6])
@@ -35,8 +37,8 @@ struct LargeDHTTests {
             start(2, mesh: mesh, effort: DHTEffort(pollInterval: .seconds(10)), in: &dht)
             var recordTime: Duration?
             for (sender, receiver) in [(late, first), (first, late)] {
-                dht.with(sender) { agent, now, _, _ in
-                    agent.sendSignal([mesh], coversAdjacentHours: false, at: now.boot)
+                dht.with(sender) { agent, context in
+                    agent.sendSignal([mesh], coversAdjacentHours: false, at: context.now.boot)
                 }
                 dht.run(until: begin + .seconds(120)) {
                     if $0.found[late] != nil { recordTime = recordTime ?? $0.now - begin }
@@ -75,8 +77,8 @@ struct LargeDHTTests {
                 number == 1 ? DHTEffort(pollInterval: .seconds(10)) : DHTEffort(scanPeriod: nil)
             effort.hostLimit = HostBudget.share(
                 neighbors: machines - 1, representsSite: number == 1, needsSignals: number == 1)
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
-                agent.setEffort(effort, at: now.boot)
+            dht.with(nodeAddress(number)) { agent, context in
+                agent.setEffort(effort, at: context.now.boot)
             }
         }
         dht.run(for: .seconds(180))

@@ -29,7 +29,7 @@ struct NetworkTests {
         -> (operation: DHTOperation, walk: DHTLookupResult)
     {
         let result = dht.walk(nodeAddress(index)) {
-            $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
+            $0.get(signer.publicKey, salt: [], &$1)
         }
         return try #require(result)
     }
@@ -70,22 +70,22 @@ struct NetworkTests {
         // Peers of an info-hash (BEP 5).
         let infoHash = KademliaID(hashing: Array("something".utf8))
         _ = dht.walk(nodeAddress(3)) {
-            $0.findPeers(of: infoHash, announcing: 6_881, at: $1, random: &$2, into: &$3)
+            $0.findPeers(of: infoHash, announcing: 6_881, &$1)
         }
         dht.run(for: .seconds(10))
         let found = dht.walk(nodeAddress(41)) {
-            $0.findPeers(of: infoHash, at: $1, random: &$2, into: &$3)
+            $0.findPeers(of: infoHash, &$1)
         }
         #expect(found?.walk.peers == [nodeAddress(3)])
 
         // An immutable value.
         let value = StoredValue.immutable(Bencode.text("never changes").encoded)
         let before = dht.walk(nodeAddress(11)) {
-            $0.get(value.target, at: $1, random: &$2, into: &$3)
+            $0.get(value.target, &$1)
         }
         _ = try put(value, after: try #require(before?.operation), &dht, 11)
         let after = dht.walk(nodeAddress(44)) {
-            $0.get(value.target, at: $1, random: &$2, into: &$3)
+            $0.get(value.target, &$1)
         }
         #expect(after?.walk.value == value.value)
     }
@@ -113,7 +113,7 @@ struct NetworkTests {
         dht.run(for: .seconds(30))
         let snapshot = try #require(dht.agents[nodeAddress(5)]?.node.snapshot)
         dht.add(nodeAddress(5), rules: .plain, bootstrap: [])
-        dht.with(nodeAddress(5)) { agent, now, _, _ in agent.restore(snapshot, at: now.boot) }
+        dht.with(nodeAddress(5)) { agent, context in agent.restore(snapshot, at: context.now.boot) }
         let isBack = dht.run(until: dht.now + .seconds(10)) { dht in
             dht.agents[nodeAddress(5)]?.node.nodeCount ?? 0 >= 8
         }

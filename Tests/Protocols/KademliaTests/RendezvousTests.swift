@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Kademlia
 import MeshBase
@@ -96,9 +97,9 @@ struct RendezvousTests {
                 member: member(UInt8(number)),
                 secret: secret, announces: true)
             guard number != 107 else { continue }
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
-                agent.setRotatedSecret(otherSecret, at: now.boot)
-                agent.setPublishesUnderToken(publishesUnderToken, at: now.boot)
+            dht.with(nodeAddress(number)) { agent, context in
+                agent.setRotatedSecret(otherSecret, at: context.now.boot)
+                agent.setPublishesUnderToken(publishesUnderToken, at: context.now.boot)
             }
         }
         dht.run(for: .seconds(20))
@@ -128,8 +129,8 @@ struct RendezvousTests {
         }
         dht.run(for: .seconds(120))
         for number in [101, 102, 105, 106] {
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
-                agent.setIsolated(false, at: now.boot)
+            dht.with(nodeAddress(number)) { agent, context in
+                agent.setIsolated(false, at: context.now.boot)
             }
         }
         #expect(!hasFound(dht, 101, 105) && !hasFound(dht, 105, 101))
@@ -155,8 +156,8 @@ struct RendezvousTests {
         }
         dht.run(for: .seconds(60))
         for number in [101, 102] {
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
-                agent.setIsolated(false, at: now.boot)
+            dht.with(nodeAddress(number)) { agent, context in
+                agent.setIsolated(false, at: context.now.boot)
             }
         }
         for hour in 1...3 {
@@ -188,11 +189,12 @@ struct RendezvousTests {
                     seconds: 472_222 * 3_600 + 620 + Int64(passed.inSeconds), nanoseconds: 0)
                 let now = Now(boot: .zero + passed, wall: wall)
                 var actions: [RendezvousAction] = []
-                meeting.timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) { meeting.timeout(&$0) }
                 for case .lookUp(let slot, _, _) in actions {
                     count += 1
-                    meeting.read(
-                        slot, item: nil, storageNodes: 0, at: now, random: &random, into: &actions)
+                    withCoreContext(at: now, random: &random, into: &actions) {
+                        meeting.read(slot, item: nil, storageNodes: 0, &$0)
+                    }
                 }
             }
             passed = end
@@ -244,24 +246,25 @@ struct RendezvousTests {
         // The public key alone is not enough to forge a value.
         var reader = Rendezvous(node: member(200), secret: secret, at: .zero)
         var actions: [RendezvousAction] = []
-        reader.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { reader.timeout(&$0) }
         var forged = item
         forged.value = Bencode.bytes(random.bytes(448)).encoded
         #expect(!forged.isAuthentic)
         actions = []
-        reader.read(
-            slot, item: forged, storageNodes: 0, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            reader.read(slot, item: forged, storageNodes: 0, &$0)
+        }
         #expect(actions.count == 1 && actions[0].isDropped)
         // A value from another epoch is rejected.
         var later = Rendezvous(node: member(200), secret: secret, at: .zero)
         let nextHour = Now(boot: .zero, wall: WallTime(seconds: now.wall.seconds + 3_600))
         actions = []
-        later.timeout(at: nextHour, random: &random, into: &actions)
+        withCoreContext(at: nextHour, random: &random, into: &actions) { later.timeout(&$0) }
         actions = []
-        later.read(
-            RendezvousSlot(epoch: slot.epoch + 1, index: 3), item: item, storageNodes: 0,
-            at: nextHour,
-            random: &random, into: &actions)
+        withCoreContext(at: nextHour, random: &random, into: &actions) {
+            later.read(
+                RendezvousSlot(epoch: slot.epoch + 1, index: 3), item: item, storageNodes: 0, &$0)
+        }
         #expect(!actions.contains { !$0.isDropped })
     }
 
@@ -294,10 +297,11 @@ struct RendezvousTests {
         at now: Now, random: inout SeededGenerator
     ) -> MutableItem? {
         var actions: [RendezvousAction] = []
-        meeting.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { meeting.timeout(&$0) }
         actions = []
-        meeting.read(
-            slot, item: stored, storageNodes: 8, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            meeting.read(slot, item: stored, storageNodes: 8, &$0)
+        }
         for case .write(_, let item) in actions { return item }
         return nil
     }

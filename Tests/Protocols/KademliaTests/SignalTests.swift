@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Kademlia
 import MeshBase
@@ -22,11 +23,12 @@ struct SignalTests {
             dht.add(
                 nodeAddress(number), rules: .plain, bootstrap: [nodeAddress(0)],
                 member: SigningKey(seed: seed).publicKey, secret: secret)
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
+            dht.with(nodeAddress(number)) { agent, context in
                 agent.setClientOnly(true)
-                agent.setIsolated(false, at: now.boot)
+                agent.setIsolated(false, at: context.now.boot)
                 agent.setEffort(
-                    DHTEffort(scanPeriod: nil, pollInterval: SignalTiming.idlePoll), at: now.boot)
+                    DHTEffort(scanPeriod: nil, pollInterval: SignalTiming.idlePoll),
+                    at: context.now.boot)
             }
         }
         dht.run(for: .seconds(30))
@@ -36,8 +38,8 @@ struct SignalTests {
     private func send(
         _ payload: [UInt8], from number: Int, in dht: inout VirtualDHT, isWide: Bool = false
     ) {
-        dht.with(nodeAddress(number)) { agent, now, _, _ in
-            agent.sendSignal(payload, coversAdjacentHours: isWide, at: now.boot)
+        dht.with(nodeAddress(number)) { agent, context in
+            agent.sendSignal(payload, coversAdjacentHours: isWide, at: context.now.boot)
         }
     }
 
@@ -75,9 +77,9 @@ struct SignalTests {
     func closedToken() {
         var dht = dht(members: 101...103)
         for number in 101...102 {
-            dht.with(nodeAddress(number)) { agent, now, _, _ in
-                agent.setRotatedSecret(rotated, at: now.boot)
-                agent.setPublishesUnderToken(false, at: now.boot)
+            dht.with(nodeAddress(number)) { agent, context in
+                agent.setRotatedSecret(rotated, at: context.now.boot)
+                agent.setPublishesUnderToken(false, at: context.now.boot)
             }
         }
         for number in [101, 103] { send([UInt8(number)], from: number, in: &dht) }
@@ -102,7 +104,9 @@ struct ExternalAddressTests {
 
         mutating func lookUp(seenAt address: (_ observer: Int) -> SocketAddress) throws {
             var actions: [DHTAction] = []
-            _ = node.get(KademliaID(random: &random), at: .zero, random: &random, into: &actions)
+            _ = withCoreContext(at: .zero, random: &random, into: &actions) {
+                node.get(KademliaID(random: &$0.random), &$0)
+            }
             while let action = actions.popLast() {
                 if case .observed = action { changes += 1 }
                 guard case .send(let bytes, let target, _) = action else { continue }
@@ -111,8 +115,9 @@ struct ExternalAddressTests {
                 let response = KRPCMessage(
                     transaction: try KRPCMessage(decoding: bytes).transaction,
                     body: .response(KRPCResponse(sender: id)), observed: address(observer))
-                node.receive(
-                    response.encoded, from: target, at: .zero, random: &random, into: &actions)
+                withCoreContext(at: .zero, random: &random, into: &actions) {
+                    node.receive(response.encoded, from: target, &$0)
+                }
             }
         }
     }

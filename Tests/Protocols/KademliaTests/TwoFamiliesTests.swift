@@ -1,3 +1,4 @@
+import CoreInputs
 import Kademlia
 import MeshBase
 import NetAddress
@@ -44,15 +45,18 @@ struct TwoFamiliesTests {
             let query = KRPCMessage(
                 transaction: [1],
                 body: .query(KRPCQuery(sender: KademliaID(random: &random), method: .ping)))
-            node.receive(query.encoded, from: known, at: start, random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) {
+                node.receive(query.encoded, from: known, &$0)
+            }
             for case .send(let bytes, let target, _) in actions {
                 let message = try KRPCMessage(decoding: bytes)
                 guard case .query = message.body else { continue }
                 let answer = KRPCMessage(
                     transaction: message.transaction,
                     body: .response(KRPCResponse(sender: KademliaID(random: &random))))
-                node.receive(
-                    answer.encoded, from: target, at: start, random: &random, into: &actions)
+                withCoreContext(at: start, random: &random, into: &actions) {
+                    node.receive(answer.encoded, from: target, &$0)
+                }
             }
         }
         #expect(node.status.nodesIPv4 == 1 && node.status.nodesIPv6 == 1)
@@ -61,9 +65,11 @@ struct TwoFamiliesTests {
             let query = KRPCQuery(
                 sender: KademliaID(random: &random),
                 method: .findNode(target: KademliaID(random: &random)), want: want)
-            node.receive(
-                KRPCMessage(transaction: [2], body: .query(query), isReadOnly: true).encoded,
-                from: asker, at: start, random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) {
+                node.receive(
+                    KRPCMessage(transaction: [2], body: .query(query), isReadOnly: true).encoded,
+                    from: asker, &$0)
+            }
             let sent = actions.first { if case .send = $0 { true } else { false } }
             guard case .send(let bytes, _, _)? = sent,
                 case .response(let response) = try KRPCMessage(decoding: bytes).body
@@ -97,11 +103,11 @@ struct TwoFamiliesTests {
         }
         let infoHash = KademliaID(hashing: Array("something".utf8))
         _ = dht.walk(nodeAddress6(3)) {
-            $0.findPeers(of: infoHash, announcing: 6_881, at: $1, random: &$2, into: &$3)
+            $0.findPeers(of: infoHash, announcing: 6_881, &$1)
         }
         dht.run(for: .seconds(10))
         let found = dht.walk(nodeAddress6(17)) {
-            $0.findPeers(of: infoHash, at: $1, random: &$2, into: &$3)
+            $0.findPeers(of: infoHash, &$1)
         }
         #expect(found?.walk.peers == [nodeAddress6(3)])
     }

@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Kademlia
 import MeshBase
@@ -109,12 +110,14 @@ struct VirtualDHT {
     @discardableResult
     mutating func with<Result>(
         _ address: SocketAddress,
-        _ body: (inout DHTAgent, Now, inout SeededGenerator, inout [DHTAction]) -> Result
+        _ body: (inout DHTAgent, inout DHTContext) -> Result
     ) -> Result? {
         guard let index = agents.index(forKey: address) else { return nil }
         var actions: [DHTAction] = []
         let clock = clock(of: address)
-        let result = body(&agents.values[index], clock, &random, &actions)
+        let result = withCoreContext(at: clock, random: &random, into: &actions) {
+            body(&agents.values[index], &$0)
+        }
         setAlarm(address, agents.values[index].deadline)
         perform(actions, of: address)
         return result
@@ -123,13 +126,11 @@ struct VirtualDHT {
     /// Runs a lookup to completion. Returns `nil` if it takes more than a minute.
     mutating func walk(
         _ address: SocketAddress,
-        _ begin: (inout DHTNode, BootInstant, inout SeededGenerator, inout [DHTAction])
+        _ begin: (inout DHTNode, inout DHTContext)
             -> DHTOperation?
     ) -> (operation: DHTOperation, walk: DHTLookupResult)? {
-        let begun = with(address) { agent, now, random, actions in
-            agent.with(at: now, random: &random, into: &actions) { node, random, actions in
-                begin(&node, now.boot, &random, &actions)
-            }
+        let begun = with(address) { agent, context in
+            agent.with(&context, begin)
         }
         guard case .some(.some(let operation)) = begun else { return nil }
         run(until: now + .seconds(60)) { $0.walks[address]?[operation] != nil }
@@ -140,9 +141,9 @@ struct VirtualDHT {
     mutating func put(
         _ value: StoredValue, after operation: DHTOperation, from address: SocketAddress
     ) -> DHTWriteResult? {
-        let isBegun = with(address) { agent, now, random, actions in
-            agent.with(at: now, random: &random, into: &actions) { node, random, actions in
-                node.put(value, after: operation, at: now.boot, random: &random, into: &actions)
+        let isBegun = with(address) { agent, context in
+            agent.with(&context) { node, context in
+                node.put(value, after: operation, &context)
             }
         }
         guard isBegun == true else { return nil }
@@ -171,7 +172,7 @@ struct VirtualDHT {
                 inFlight.removeLast()
                 deliver(datagram)
             } else if let alarm = nextAlarm {
-                with(alarm.address) { $0.timeout(at: $1, random: &$2, into: &$3) }
+                with(alarm.address) { $0.timeout(&$1) }
             }
         }
         return true
@@ -188,9 +189,7 @@ struct VirtualDHT {
         }
         if withoutGet.contains(datagram.target), datagram.isGet { return }
         with(datagram.target) {
-            $0.receive(
-                datagram.bytes, from: datagram.source, room: datagram.room, at: $1, random: &$2,
-                into: &$3)
+            $0.receive(datagram.bytes, from: datagram.source, room: datagram.room, &$1)
         }
     }
 

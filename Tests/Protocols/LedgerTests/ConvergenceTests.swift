@@ -185,13 +185,14 @@ struct ConvergenceTests {
         var random = SeededGenerator(seed: 4)
         var actions: [LedgerAction] = []
         var state = LedgerState(configuration: ledgerConfiguration(key), at: .zero)
-        try state.put(
-            bucket: "members", key: "certificate", value: ledgerCertificate(key.publicKey),
-            at: .zero, random: &random, into: &actions)
-        for number in 1..<count {
+        try withCoreContext(at: .zero, random: &random, into: &actions) {
             try state.put(
-                bucket: "dns", key: "n\(number)", value: random.bytes(40), at: .zero,
-                random: &random, into: &actions)
+                bucket: "members", key: "certificate", value: ledgerCertificate(key.publicKey), &$0)
+        }
+        for number in 1..<count {
+            try withCoreContext(at: .zero, random: &random, into: &actions) {
+                try state.put(bucket: "dns", key: "n\(number)", value: $0.random.bytes(40), &$0)
+            }
         }
         return state.allEntries
     }

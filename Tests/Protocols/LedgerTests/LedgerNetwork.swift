@@ -47,11 +47,9 @@ struct LedgerNetwork {
     }
 
     mutating func put(_ node: Int, _ bucket: String, _ key: String, _ value: [UInt8]) {
-        input(node) { state, now, random, actions in
+        input(node) { state, context in
             do {
-                try state.put(
-                    bucket: bucket, key: key, value: value, at: now, random: &random,
-                    into: &actions)
+                try state.put(bucket: bucket, key: key, value: value, &context)
             } catch {
                 preconditionFailure("a test writes what is allowed: \(error)")
             }
@@ -59,10 +57,9 @@ struct LedgerNetwork {
     }
 
     mutating func delete(_ node: Int, _ bucket: String, _ key: String) {
-        input(node) { state, now, random, actions in
+        input(node) { state, context in
             do {
-                try state.delete(
-                    bucket: bucket, key: key, at: now, random: &random, into: &actions)
+                try state.delete(bucket: bucket, key: key, &context)
             } catch {
                 preconditionFailure("a test deletes what is allowed: \(error)")
             }
@@ -73,7 +70,7 @@ struct LedgerNetwork {
         links.insert([min(first, second), max(first, second)])
         let ids = ids
         for (node, peer) in [(first, second), (second, first)] {
-            input(node) { $0.peerConnected(ids[peer], at: $1, random: &$2, into: &$3) }
+            input(node) { $0.peerConnected(ids[peer], &$1) }
         }
     }
 
@@ -104,11 +101,11 @@ struct LedgerNetwork {
 
     mutating func input(
         _ node: Int,
-        _ body: (inout LedgerState, BootInstant, inout SeededGenerator, inout [LedgerAction]) ->
+        _ body: (inout LedgerState, inout LedgerContext) ->
             Void
     ) {
         var actions: [LedgerAction] = []
-        body(&nodes[node], now, &random, &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { body(&nodes[node], &$0) }
         perform(actions, of: node)
     }
 
@@ -160,11 +157,11 @@ struct LedgerNetwork {
                 else { continue }
                 let from = ids[arrived.from]
                 input(arrived.to) {
-                    $0.receive(arrived.bytes, from: from, at: $1, random: &$2, into: &$3)
+                    $0.receive(arrived.bytes, from: from, &$1)
                 }
             } else if let timer, timer.due <= end {
                 now = max(now, timer.due)
-                input(timer.node) { $0.timeout(at: $1, random: &$2, into: &$3) }
+                input(timer.node) { $0.timeout(&$1) }
             } else {
                 now = max(now, end)
                 return

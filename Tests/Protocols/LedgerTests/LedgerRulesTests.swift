@@ -72,9 +72,9 @@ struct LocalWriteTests {
         let other = ledgerCertificate(ledgerKey(2).publicKey)
         for (bucket, key, value) in [("dns", "a", [1]), ("members", "certificate", other)] {
             #expect(throws: LedgerWriteError.certificate) {
-                try state.put(
-                    bucket: bucket, key: key, value: value, at: .zero, random: &random,
-                    into: &actions)
+                try withCoreContext(at: .zero, random: &random, into: &actions) {
+                    try state.put(bucket: bucket, key: key, value: value, &$0)
+                }
             }
         }
         #expect(actions.isEmpty)

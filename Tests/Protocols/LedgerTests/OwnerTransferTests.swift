@@ -43,9 +43,9 @@ struct OwnerTransferTests {
     @Test("A large ledger lists its owners instead of pushing them")
     func largeLedger() throws {
         var ledger = TestLedger(0, restored: (10..<30).map { TestLedger($0).certificate })
-        ledger.state.peerConnected(
-            peers[0], at: ledger.now, random: &ledger.random,
-            into: &ledger.actions)
+        withCoreContext(at: ledger.now, random: &ledger.random, into: &ledger.actions) {
+            ledger.state.peerConnected(peers[0], &$0)
+        }
         ledger.actions = []
         let empty = DigestItem(upperBound: .max, content: .listing([]))
         ledger.receive(LedgerMessage.digest(root: 0, items: [empty]).encode(), from: peers[0])

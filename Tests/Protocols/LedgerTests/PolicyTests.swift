@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import Ledger
 import MeshBase
@@ -63,7 +64,7 @@ struct PolicyTests {
 
         // The entry survives a reverification that rejects every certificate.
         var actions: [LedgerAction] = []
-        victim.state.reverify(with: { _ in nil }, into: &actions)
+        withCoreContext(into: &actions) { victim.state.reverify(with: { _ in nil }, &$0) }
         #expect(victim.state.knownOwners == [Self.root.publicKey])
         #expect(victim.state.allEntries.count == 1)
     }
@@ -77,7 +78,9 @@ struct PolicyTests {
             let word = LedgerEntry.policy(
                 key: "word\(number)", value: [1], meshID: LedgerNetwork.meshID, rootKey: Self.root)
             let now = victim.now + .seconds(number)
-            return victim.state.adopt(word, at: now, random: &random, into: &actions)
+            return withCoreContext(at: now, random: &random, into: &actions) {
+                victim.state.adopt(word, &$0)
+            }
         }
         for number in 1...128 { #expect(adopt(number) == nil) }
         let before = victim.state.allEntries
@@ -138,12 +141,14 @@ struct PolicyTests {
         // Removing owners frees their space.
         var actions: [LedgerAction] = []
         let holder = victim.state.local
-        victim.state.reverify(
-            with: {
-                ledgerConfiguration(ledgerKey(1)).certificateVerifier($0).flatMap {
-                    $0 == holder ? $0 : nil
-                }
-            }, into: &actions)
+        withCoreContext(into: &actions) { step in
+            victim.state.reverify(
+                with: {
+                    ledgerConfiguration(ledgerKey(1)).certificateVerifier($0).flatMap {
+                        $0 == holder ? $0 : nil
+                    }
+                }, &step)
+        }
         #expect(victim.state.userByteCount == 0)
         try victim.put("notes", "mine", value)
     }

@@ -74,7 +74,7 @@ struct PreviousRunTests {
             let before = network.nodes[0].counter
             let peer = network.ids[1]
             network.input(0) {
-                $0.receive([6] + framed(entry), from: peer, at: $1, random: &$2, into: &$3)
+                $0.receive([6] + framed(entry), from: peer, &$1)
             }
             if network.nodes[0].counter > before { writes += 1 }
             if let mine = network.nodes[0].allEntries.last(where: { $0.key == "host" }) {
@@ -106,12 +106,12 @@ struct PreviousRunTests {
         network.put(2, "dns", "host", [1])
         network.run(for: .seconds(5))
         let revoked = network.ids[2]
-        network.input(0) { state, _, _, actions in
+        network.input(0) { state, context in
             state.reverify(
                 with: { bytes in
                     let node = Bytes32(bytes.dropFirst()).map { NodeID($0) }
                     return node == revoked ? nil : node
-                }, into: &actions)
+                }, &context)
         }
         #expect(!network.nodes[0].knownOwners.contains(revoked))
         #expect(network.disks[0].keys.allSatisfy { $0.owner != revoked })

@@ -39,25 +39,30 @@ struct TestLedger {
 
     @discardableResult
     mutating func put(_ bucket: String, _ key: String, _ value: [UInt8]) throws -> LedgerEntry {
-        try state.put(
-            bucket: bucket, key: key, value: value, at: now, random: &random, into: &actions)
+        try withCoreContext(at: now, random: &random, into: &actions) {
+            try state.put(bucket: bucket, key: key, value: value, &$0)
+        }
     }
 
     mutating func delete(_ bucket: String, _ key: String) throws {
-        try state.delete(bucket: bucket, key: key, at: now, random: &random, into: &actions)
+        try withCoreContext(at: now, random: &random, into: &actions) {
+            try state.delete(bucket: bucket, key: key, &$0)
+        }
     }
 
     mutating func connect(_ node: NodeID) {
-        state.peerConnected(node, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { state.peerConnected(node, &$0) }
     }
 
     mutating func receive(_ bytes: [UInt8], from node: NodeID) {
-        state.receive(bytes, from: node, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            state.receive(bytes, from: node, &$0)
+        }
     }
 
     mutating func advance(by duration: Duration) {
         now = now + duration
-        state.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { state.timeout(&$0) }
     }
 }
 

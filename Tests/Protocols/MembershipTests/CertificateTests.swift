@@ -1,6 +1,6 @@
 import Cryptography
-import MeshBase
 import Membership
+import MeshBase
 import NetAddress
 import Testing
 

@@ -1,5 +1,6 @@
-import MeshBase
+import CoreInputs
 import Membership
+import MeshBase
 import Testing
 
 @Suite("Failure detection on an overloaded node")
@@ -16,8 +17,10 @@ struct LocalLagTests {
         let silence = now + .seconds(30)
         while let due = swim.deadline, now < silence + .seconds(600) {
             now = max(now, due) + lateness
-            if now < silence { swim.heard(from: peer, at: now, into: &actions) }
-            swim.timeout(at: now, random: &random, into: &actions)
+            if now < silence {
+                withCoreContext(at: now, into: &actions) { swim.heard(from: peer, &$0) }
+            }
+            withCoreContext(at: now, random: &random, into: &actions) { swim.timeout(&$0) }
             if swim.state(of: peer) == .dead { return (now - silence) / .seconds(1) }
         }
         return nil

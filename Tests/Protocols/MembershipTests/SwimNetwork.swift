@@ -1,5 +1,6 @@
-import MeshBase
+import CoreInputs
 import Membership
+import MeshBase
 
 /// A mesh of ``SwimInstance`` values on a virtual network with 20 ms one-way delay, jitter and
 /// loss.
@@ -61,8 +62,8 @@ struct SwimNetwork {
         if acquainted {
             for observer in 0..<count {
                 for subject in 0..<count where subject != observer {
-                    input(observer) { node, now, actions in
-                        node.heard(from: ids[subject], at: now, into: &actions)
+                    input(observer) { node, context in
+                        node.heard(from: ids[subject], &context)
                     }
                 }
             }
@@ -89,20 +90,20 @@ struct SwimNetwork {
     /// Lets two nodes exchange a packet, and makes them neighbors.
     mutating func connect(_ first: Int, _ second: Int) {
         for (node, peer) in [(first, ids[second]), (second, ids[first])] {
-            input(node) { swim, now, actions in
+            input(node) { swim, context in
                 var plan = swim.plan
                 plan.targets.insert(peer)
-                swim.setProbePlan(plan, at: now)
-                swim.heard(from: peer, at: now, into: &actions)
+                swim.setProbePlan(plan, at: context.now)
+                swim.heard(from: peer, &context)
             }
         }
     }
 
     mutating func input(
-        _ node: Int, _ body: (inout SwimInstance, BootInstant, inout [SwimAction]) -> Void
+        _ node: Int, _ body: (inout SwimInstance, inout SwimContext) -> Void
     ) {
         var actions: [SwimAction] = []
-        body(&nodes[node], now, &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { body(&nodes[node], &$0) }
         deadlines[node] = nodes[node].deadline
         perform(actions, of: node)
     }
@@ -158,12 +159,10 @@ struct SwimNetwork {
                     message.rumors = []
                     bytes = message.encode()
                 }
-                input(arrived.to) { $0.receive(bytes, from: from, at: $1, into: &$2) }
+                input(arrived.to) { $0.receive(bytes, from: from, &$1) }
             } else if let timer, timer.due <= end {
                 now = max(now, timer.due)
-                var generator = random
-                input(timer.node) { $0.timeout(at: $1, random: &generator, into: &$2) }
-                random = generator
+                input(timer.node) { $0.timeout(&$1) }
                 _ = random.next()
             } else {
                 break

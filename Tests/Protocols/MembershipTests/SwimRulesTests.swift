@@ -1,3 +1,4 @@
+import CoreInputs
 import Membership
 import MeshBase
 import StateComparison
@@ -13,7 +14,7 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         for number in 1...count {
             swim.admit(node(number))
-            swim.heard(from: node(number), at: start, into: &actions)
+            withCoreContext(at: start, into: &actions) { swim.heard(from: node(number), &$0) }
         }
         return swim
     }
@@ -52,7 +53,7 @@ struct SwimRulesTests {
             if let first = bytes.first { bytes[0] = first % 7 }
             actions = []
             let unchanged = swim
-            swim.receive(bytes, from: node(1), at: start, into: &actions)
+            withCoreContext(at: start, into: &actions) { swim.receive(bytes, from: node(1), &$0) }
             if case .dropped(.malformed) = actions.first {
                 malformed += 1
                 #expect(StateSnapshot(swim).changes(since: before) == [])
@@ -70,7 +71,9 @@ struct SwimRulesTests {
             var swim = instance(count: 5)
             let before = StateSnapshot(swim)
             var actions: [SwimAction] = []
-            swim.receive(Array(whole[..<count]), from: node(1), at: start, into: &actions)
+            withCoreContext(at: start, into: &actions) {
+                swim.receive(Array(whole[..<count]), from: node(1), &$0)
+            }
             guard case .dropped(.malformed) = actions.first else {
                 Issue.record("\(count) bytes were taken for a message")
                 continue
@@ -84,11 +87,13 @@ struct SwimRulesTests {
         var swim = instance(count: 3)
         let before = StateSnapshot(swim)
         var actions: [SwimAction] = []
-        swim.receive(gossip([]), from: node(99), at: start, into: &actions)
-        swim.heard(from: node(99), at: start, into: &actions)
+        withCoreContext(at: start, into: &actions) { swim.receive(gossip([]), from: node(99), &$0) }
+        withCoreContext(at: start, into: &actions) { swim.heard(from: node(99), &$0) }
         #expect(actions == [.dropped(.stranger)])
         actions = []
-        swim.receive(gossip([(3, node(98), 1, nil)]), from: node(1), at: start, into: &actions)
+        withCoreContext(at: start, into: &actions) {
+            swim.receive(gossip([(3, node(98), 1, nil)]), from: node(1), &$0)
+        }
         #expect(actions.isEmpty)
         #expect(StateSnapshot(swim).changes(since: before) == [])
         #expect(swim.state(of: node(98)) == nil)
@@ -107,7 +112,7 @@ struct SwimRulesTests {
             var actions: [SwimAction] = []
             let accuser = step.state == 2 ? node(3) : nil
             let bytes = gossip([(step.state, node(2), step.incarnation, accuser)])
-            swim.receive(bytes, from: node(1), at: later, into: &actions)
+            withCoreContext(at: later, into: &actions) { swim.receive(bytes, from: node(1), &$0) }
             #expect(swim.state(of: node(2)) == step.result, "after \(step)")
         }
     }
@@ -117,7 +122,9 @@ struct SwimRulesTests {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
         let now = start + .milliseconds(500)
-        swim.receive(gossip([(3, node(2), 8, nil)]), from: node(1), at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) {
+            swim.receive(gossip([(3, node(2), 8, nil)]), from: node(1), &$0)
+        }
         #expect(swim.state(of: node(2)) == .alive)
         let told = actions.contains { action in
             if case .send(let target, _) = action { target == node(2) } else { false }
@@ -133,18 +140,18 @@ struct SwimRulesTests {
             var actions: [SwimAction] = []
             let accuser = state == 2 ? node(3) : nil
             let bytes = gossip([(state, node(0), expected - 1, accuser)])
-            swim.receive(bytes, from: node(1), at: start, into: &actions)
+            withCoreContext(at: start, into: &actions) { swim.receive(bytes, from: node(1), &$0) }
             actions = []
-            swim.receive(
-                [1] + [0, 0, 0, 0] + [0, 0, 0, 9] + [0], from: node(1), at: start,
-                into: &actions)
+            withCoreContext(at: start, into: &actions) {
+                swim.receive([1] + [0, 0, 0, 0] + [0, 0, 0, 9] + [0], from: node(1), &$0)
+            }
             guard case .send(_, let answer) = actions.last else {
                 Issue.record("a ping is answered")
                 return
             }
             #expect(answer.first == 2)
             #expect(Array(answer[1..<5]) == [0, 0, 0, UInt8(expected)])
-            swim.timeout(at: start, random: &random, into: &actions)
+            withCoreContext(at: start, random: &random, into: &actions) { swim.timeout(&$0) }
         }
         #expect(swim.localHealth == 1, "being suspected speaks against the own timing")
     }
@@ -155,9 +162,11 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         let accused = (1...5).map { node($0) }.max() ?? node(1)
         let later = start + .milliseconds(1)
-        swim.receive(gossip([(4, accused, 6, nil)]), from: accused, at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) {
+            swim.receive(gossip([(4, accused, 6, nil)]), from: accused, &$0)
+        }
         let ping: [UInt8] = [1] + [0, 0, 0, 0] + [0, 0, 0, 9] + [0]
-        swim.receive(ping, from: accused, at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) { swim.receive(ping, from: accused, &$0) }
         guard case .send(accused, let answer) = actions.last else {
             Issue.record("a ping is answered")
             return
@@ -174,16 +183,19 @@ struct SwimRulesTests {
             let bytes = gossip([
                 (state, node(0), incarnation, nil), (state, node(3), incarnation, nil),
             ])
-            swim.receive(bytes, from: node(1), at: later, into: &actions)
+            withCoreContext(at: later, into: &actions) { swim.receive(bytes, from: node(1), &$0) }
         }
         #expect(swim.state(of: node(3)) == .alive)
         // A plausible rumor is still applied.
-        swim.receive(gossip([(3, node(3), 0, nil)]), from: node(1), at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) {
+            swim.receive(gossip([(3, node(3), 0, nil)]), from: node(1), &$0)
+        }
         #expect(swim.state(of: node(3)) == .dead)
         #expect(ownIncarnation(&swim, at: later) == 0)
         // The member itself may report any incarnation.
-        swim.receive(
-            gossip(incarnation: 1 << 30, []), from: node(3), at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) {
+            swim.receive(gossip(incarnation: 1 << 30, []), from: node(3), &$0)
+        }
         #expect(swim.state(of: node(3)) == .alive)
     }
 
@@ -191,17 +203,24 @@ struct SwimRulesTests {
     func maximumIncarnationWraps() {
         var swim = instance(count: 5, incarnation: .max)
         var actions: [SwimAction] = []
-        swim.receive(gossip([(3, node(0), .max, nil)]), from: node(1), at: start, into: &actions)
+        withCoreContext(at: start, into: &actions) {
+            swim.receive(gossip([(3, node(0), .max, nil)]), from: node(1), &$0)
+        }
         #expect(ownIncarnation(&swim, at: start) == 0)
         let later = start + .seconds(60)
         // The member itself may report any incarnation, here the maximum.
         for incarnation in [1 << 31, UInt32.max] {
-            swim.receive(
-                gossip(incarnation: incarnation, []), from: node(2), at: start, into: &actions)
+            withCoreContext(at: start, into: &actions) {
+                swim.receive(gossip(incarnation: incarnation, []), from: node(2), &$0)
+            }
         }
-        swim.receive(gossip([(3, node(2), .max, nil)]), from: node(1), at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) {
+            swim.receive(gossip([(3, node(2), .max, nil)]), from: node(1), &$0)
+        }
         #expect(swim.state(of: node(2)) == .dead)
-        swim.receive(gossip([(1, node(2), 0, nil)]), from: node(1), at: later, into: &actions)
+        withCoreContext(at: later, into: &actions) {
+            swim.receive(gossip([(1, node(2), 0, nil)]), from: node(1), &$0)
+        }
         #expect(swim.state(of: node(2)) == .alive)
     }
 
@@ -209,7 +228,7 @@ struct SwimRulesTests {
     func ownIncarnation(_ swim: inout SwimInstance, at now: BootInstant) -> UInt32? {
         var actions: [SwimAction] = []
         let ping: [UInt8] = [1] + [0, 0, 0, 0] + [0, 0, 0, 9] + [0]
-        swim.receive(ping, from: node(1), at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) { swim.receive(ping, from: node(1), &$0) }
         guard case .send(_, let answer) = actions.last else { return nil }
         return answer[1..<5].reduce(0) { $0 << 8 | UInt32($1) }
     }
@@ -220,8 +239,12 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         var random = SeededGenerator(seed: 1)
         let goodbye = gossip([(4, node(2), 5, nil)])
-        swim.timeout(at: start + .seconds(8), random: &random, into: &actions)
-        swim.receive(goodbye, from: node(1), at: start + .seconds(8), into: &actions)
+        withCoreContext(at: start + .seconds(8), random: &random, into: &actions) {
+            swim.timeout(&$0)
+        }
+        withCoreContext(at: start + .seconds(8), into: &actions) {
+            swim.receive(goodbye, from: node(1), &$0)
+        }
         #expect(swim.state(of: node(2)) == .alive)
         let told = actions.contains { action in
             if case .send(let target, _) = action { target == node(2) } else { false }
@@ -231,16 +254,24 @@ struct SwimRulesTests {
         for answers in [true, false] {
             var waiting = swim
             if answers {
-                waiting.heard(from: node(2), at: start + .milliseconds(8_100), into: &actions)
+                withCoreContext(at: start + .milliseconds(8_100), into: &actions) {
+                    waiting.heard(from: node(2), &$0)
+                }
             }
-            waiting.timeout(at: start + .milliseconds(8_600), random: &random, into: &actions)
+            withCoreContext(at: start + .milliseconds(8_600), random: &random, into: &actions) {
+                waiting.timeout(&$0)
+            }
             #expect(waiting.state(of: node(2)) == (answers ? .alive : .left))
         }
         // A secondhand departure of a long-idle member is applied at once.
         var silent = swim
-        silent.receive(goodbye, from: node(1), at: start + .seconds(11), into: &actions)
+        withCoreContext(at: start + .seconds(11), into: &actions) {
+            silent.receive(goodbye, from: node(1), &$0)
+        }
         #expect(silent.state(of: node(2)) == .left)
-        swim.receive(goodbye, from: node(2), at: start + .seconds(9), into: &actions)
+        withCoreContext(at: start + .seconds(9), into: &actions) {
+            swim.receive(goodbye, from: node(2), &$0)
+        }
         #expect(swim.state(of: node(2)) == .left, "it says so itself")
     }
 
@@ -250,13 +281,17 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         let death = gossip([(3, node(2), 5, nil)])
         for offset in [Int64(5), 6] {
-            swim.receive(death, from: node(1), at: start + .seconds(offset), into: &actions)
+            withCoreContext(at: start + .seconds(offset), into: &actions) {
+                swim.receive(death, from: node(1), &$0)
+            }
             #expect(swim.state(of: node(2)) == .suspect)
         }
         var silent = swim
-        silent.receive(death, from: node(1), at: start + .seconds(7), into: &actions)
+        withCoreContext(at: start + .seconds(7), into: &actions) {
+            silent.receive(death, from: node(1), &$0)
+        }
         #expect(silent.state(of: node(2)) == .dead)
-        swim.heard(from: node(2), at: start + .seconds(7), into: &actions)
+        withCoreContext(at: start + .seconds(7), into: &actions) { swim.heard(from: node(2), &$0) }
         #expect(swim.state(of: node(2)) == .alive)
     }
 
@@ -264,10 +299,12 @@ struct SwimRulesTests {
     func leaveGrace() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
-        swim.receive(gossip([(4, node(2), 0, nil)]), from: node(2), at: start, into: &actions)
-        swim.heard(from: node(2), at: start + .seconds(1), into: &actions)
+        withCoreContext(at: start, into: &actions) {
+            swim.receive(gossip([(4, node(2), 0, nil)]), from: node(2), &$0)
+        }
+        withCoreContext(at: start + .seconds(1), into: &actions) { swim.heard(from: node(2), &$0) }
         #expect(swim.state(of: node(2)) == .left)
-        swim.heard(from: node(2), at: start + .seconds(6), into: &actions)
+        withCoreContext(at: start + .seconds(6), into: &actions) { swim.heard(from: node(2), &$0) }
         #expect(swim.state(of: node(2)) == .alive)
     }
 
@@ -278,13 +315,17 @@ struct SwimRulesTests {
         restarted.admit(node(0))
         let now = start + .seconds(1)
         var actions: [SwimAction] = []
-        swim.receive(gossip([(4, node(1), 7, nil)]), from: node(1), at: start, into: &actions)
-        let question = try onlyMessage { swim.sessionBegan(with: node(1), at: now, into: &$0) }
+        withCoreContext(at: start, into: &actions) {
+            swim.receive(gossip([(4, node(1), 7, nil)]), from: node(1), &$0)
+        }
+        let question = try onlyMessage {
+            withCoreContext(at: now, into: &$0) { swim.sessionBegan(with: node(1), &$0) }
+        }
         #expect(swim.state(of: node(1)) == .left, "the session may be older than the farewell")
         let answer = try onlyMessage {
-            restarted.receive(question, from: node(0), at: now, into: &$0)
+            withCoreContext(at: now, into: &$0) { restarted.receive(question, from: node(0), &$0) }
         }
-        swim.receive(answer, from: node(1), at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) { swim.receive(answer, from: node(1), &$0) }
         #expect(swim.state(of: node(1)) == .alive)
     }
 
@@ -310,16 +351,18 @@ struct SwimRulesTests {
             var random = SeededGenerator(seed: 1)
             for accuser in accusers {
                 let bytes = gossip([(2, node(2), 0, node(accuser))])
-                swim.receive(bytes, from: node(1), at: now, into: &actions)
+                withCoreContext(at: now, into: &actions) { swim.receive(bytes, from: node(1), &$0) }
             }
             var clock = now
             while clock < now + .seconds(60), swim.state(of: node(2)) == .suspect {
                 clock = clock + .milliseconds(10)
                 for other in 3...21 {
-                    swim.heard(from: node(UInt64(other)), at: clock, into: &actions)
+                    withCoreContext(at: clock, into: &actions) {
+                        swim.heard(from: node(UInt64(other)), &$0)
+                    }
                 }
-                swim.heard(from: node(1), at: clock, into: &actions)
-                swim.timeout(at: clock, random: &random, into: &actions)
+                withCoreContext(at: clock, into: &actions) { swim.heard(from: node(1), &$0) }
+                withCoreContext(at: clock, random: &random, into: &actions) { swim.timeout(&$0) }
             }
             return swim.state(of: node(2)) == .dead ? clock - now : nil
         }
@@ -338,12 +381,16 @@ struct SwimRulesTests {
         var actions: [SwimAction] = []
         var random = SeededGenerator(seed: 1)
         let now = start + .seconds(2)
-        swim.receive(gossip([(2, node(2), 0, node(3))]), from: node(1), at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) {
+            swim.receive(gossip([(2, node(2), 0, node(3))]), from: node(1), &$0)
+        }
         #expect(swim.state(of: node(2)) == .suspect)
         let awake = now + .seconds(300)
-        swim.timeout(at: awake, random: &random, into: &actions)
+        withCoreContext(at: awake, random: &random, into: &actions) { swim.timeout(&$0) }
         #expect(swim.state(of: node(2)) == .suspect)
-        swim.heard(from: node(2), at: awake + .milliseconds(50), into: &actions)
+        withCoreContext(at: awake + .milliseconds(50), into: &actions) {
+            swim.heard(from: node(2), &$0)
+        }
         #expect(swim.state(of: node(2)) == .alive)
     }
 
@@ -353,8 +400,12 @@ struct SwimRulesTests {
         let ping = SwimMessage(kind: .ping(sequence: 9), incarnation: 0).encode()
         var unused: [SwimAction] = []
         // Drain the queued rumors.
-        for _ in 0..<10 { swim.receive(ping, from: node(1), at: start, into: &unused) }
-        let bytes = try onlyMessage { swim.receive(ping, from: node(1), at: start, into: &$0) }
+        for _ in 0..<10 {
+            withCoreContext(at: start, into: &unused) { swim.receive(ping, from: node(1), &$0) }
+        }
+        let bytes = try onlyMessage {
+            withCoreContext(at: start, into: &$0) { swim.receive(ping, from: node(1), &$0) }
+        }
         let ack = try SwimMessage(decoding: bytes, sender: node(0))
         #expect(ack.summary != nil && ack.rumors.isEmpty)
     }
@@ -364,10 +415,12 @@ struct SwimRulesTests {
         var full = instance(count: 200)
         var (new, request) = try newNode(members: 200)
         var rows: [SwimAction] = []
-        full.receive(request, from: node(1), at: start, into: &rows)
+        withCoreContext(at: start, into: &rows) { full.receive(request, from: node(1), &$0) }
         var unused: [SwimAction] = []
         for case .send(_, let bytes) in rows {
-            new.receive(bytes, from: node(0), at: start + .seconds(1), into: &unused)
+            withCoreContext(at: start + .seconds(1), into: &unused) {
+                new.receive(bytes, from: node(0), &$0)
+            }
         }
         #expect(new.table.count { $0.state == .alive } == 200)
     }
@@ -378,7 +431,7 @@ struct SwimRulesTests {
         let request = try newNode(members: 200).request
         let responses = (0..<100).count { _ in
             var rows: [SwimAction] = []
-            full.receive(request, from: node(1), at: start, into: &rows)
+            withCoreContext(at: start, into: &rows) { full.receive(request, from: node(1), &$0) }
             return !rows.isEmpty
         }
         #expect(responses == 8)
@@ -391,11 +444,13 @@ struct SwimRulesTests {
         swim.noteIntroduction(of: node(0))
         swim.setProbePlan(ProbePlan(targets: [node(0)]), at: start)
         var actions: [SwimAction] = []
-        swim.heard(from: node(0), at: start, into: &actions)
+        withCoreContext(at: start, into: &actions) { swim.heard(from: node(0), &$0) }
         var random = SeededGenerator(seed: 1)
         func requests(after milliseconds: Int) throws -> [[UInt8]] {
             actions = []
-            swim.timeout(at: start + .milliseconds(milliseconds), random: &random, into: &actions)
+            withCoreContext(
+                at: start + .milliseconds(milliseconds), random: &random, into: &actions
+            ) { swim.timeout(&$0) }
             return try actions.compactMap { action in
                 guard case .send(_, let bytes) = action else { return nil }
                 let message = try SwimMessage(decoding: bytes, sender: node(1))
@@ -417,14 +472,14 @@ struct SwimRulesTests {
         var now = start + .seconds(5)
         let gone: [MemberState?] = [.dead, .left]
         swim.setProbePlan(ProbePlan(targets: [node(1), node(3)], metered: [node(3)]), at: now)
-        swim.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { swim.timeout(&$0) }
         let report = gossip([(reported.rawValue, node(2), 5, reported == .suspect ? node(1) : nil)])
-        swim.receive(report, from: node(1), at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) { swim.receive(report, from: node(1), &$0) }
         for _ in 0..<1_000 where !gone.contains(swim.state(of: node(2))) {
             now = max(now, try #require(swim.deadline))
             actions = []
-            swim.heard(from: node(1), at: now, into: &actions)
-            swim.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, into: &actions) { swim.heard(from: node(1), &$0) }
+            withCoreContext(at: now, random: &random, into: &actions) { swim.timeout(&$0) }
         }
         let change = try #require(
             actions.firstIndex { if case .memberChanged(node(2), _) = $0 { true } else { false } })
@@ -446,8 +501,8 @@ struct SwimRulesTests {
             var actions: [SwimAction] = []
             for _ in 0..<seconds {
                 now = now + .seconds(1)
-                swim.heard(from: node(1), at: now, into: &actions)
-                swim.timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, into: &actions) { swim.heard(from: node(1), &$0) }
+                withCoreContext(at: now, random: &random, into: &actions) { swim.timeout(&$0) }
             }
             return try actions.count { action in
                 guard case .send(_, let bytes) = action else { return false }

@@ -51,7 +51,7 @@ struct SwimScenarioTests {
         var network = SwimNetwork(count: 20, seed: seed)
         network.run(for: .seconds(5))
         let goodbye = network.now
-        network.input(4) { $0.leave(at: $1, into: &$2) }
+        network.input(4) { $0.leave(&$1) }
         network.run(for: .seconds(10)) { $0.allObservers($0.running, sees: 4, as: .left) }
         #expect(network.now - goodbye <= .seconds(2), "took \(network.now - goodbye)")
         network.run(for: .seconds(2))
@@ -66,7 +66,7 @@ struct SwimScenarioTests {
     func nodeRejoinsWithSameID(politely: Bool) {
         var network = SwimNetwork(count: 12, seed: 5)
         network.run(for: .seconds(5))
-        if politely { network.input(4) { $0.leave(at: $1, into: &$2) } }
+        if politely { network.input(4) { $0.leave(&$1) } }
         network.run(for: .seconds(3))
         network.running.remove(4)
         network.run(for: .seconds(40))
@@ -181,7 +181,7 @@ struct SwimScenarioTests {
             for observer in 0..<3 {
                 for subject in 0..<3 where subject != observer {
                     let id = network.ids[subject]
-                    network.input(observer) { $0.heard(from: id, at: $1, into: &$2) }
+                    network.input(observer) { $0.heard(from: id, &$1) }
                 }
             }
             network.run(for: .milliseconds(200))

@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -63,7 +64,7 @@ struct PairingLink {
         let new = Configurator(code: code, host: host, mesh: "lab", package: Self.package)
         var member = try #require(new)
         var actions: [ConfiguratorAction] = []
-        member.start(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { member.start(&$0) }
         let address = Self.address(last)
         members[address] = member
         memberEnds[address] = nil
@@ -83,12 +84,14 @@ struct PairingLink {
             now = max(now, next)
             for address in machines.keys.sorted() {
                 var actions: [EnrolleeAction] = []
-                machines[address]?.timeout(at: now, into: &actions)
+                withCoreContext(at: now, into: &actions) { machines[address]?.timeout(&$0) }
                 perform(actions, of: address)
             }
             for address in members.keys.sorted() {
                 var actions: [ConfiguratorAction] = []
-                members[address]?.timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    members[address]?.timeout(&$0)
+                }
                 perform(actions, of: address)
             }
         }
@@ -98,14 +101,16 @@ struct PairingLink {
     mutating func deliver(_ packet: Packet) {
         for address in machines.keys.sorted() where packet.to == nil || packet.to == address {
             var actions: [EnrolleeAction] = []
-            machines[address]?.receive(
-                packet.bytes, from: packet.from, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                machines[address]?.receive(packet.bytes, from: packet.from, &$0)
+            }
             perform(actions, of: address)
         }
         guard let address = packet.to, members[address] != nil else { return }
         var actions: [ConfiguratorAction] = []
-        members[address]?.receive(
-            packet.bytes, from: packet.from, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            members[address]?.receive(packet.bytes, from: packet.from, &$0)
+        }
         perform(actions, of: address)
     }
 
@@ -124,7 +129,9 @@ struct PairingLink {
             case .store(let package, _):
                 if storingProblem == nil { stored[address, default: []].append(package) }
                 var more: [EnrolleeAction] = []
-                machines[address]?.stored(problem: storingProblem, at: now, into: &more)
+                withCoreContext(at: now, into: &more) {
+                    machines[address]?.stored(problem: storingProblem, &$0)
+                }
                 perform(more, of: address)
             case .end(let end): machineEnds[address] = end
             }
@@ -140,7 +147,7 @@ struct PairingLink {
                 wasAsked = true
                 guard let answer = user(words, machineWords) else { continue }
                 var more: [ConfiguratorAction] = []
-                members[address]?.decide(answer, at: now, into: &more)
+                withCoreContext(at: now, into: &more) { members[address]?.decide(answer, &$0) }
                 perform(more, of: address)
             case .warn: warnings += 1
             case .end(let end): memberEnds[address] = end

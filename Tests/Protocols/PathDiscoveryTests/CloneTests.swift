@@ -26,7 +26,7 @@ private struct Run {
 
     mutating func timeout(at now: BootInstant) -> [[UInt8]] {
         var actions: [PathAction] = []
-        finder.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { finder.timeout(&$0) }
         return datagrams(in: actions)
     }
 
@@ -37,7 +37,9 @@ private struct Run {
     ) -> [[UInt8]] {
         var actions: [PathAction] = []
         for datagram in incoming {
-            finder.receive(datagram, from: source, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                finder.receive(datagram, from: source, &$0)
+            }
         }
         return datagrams(in: actions)
     }

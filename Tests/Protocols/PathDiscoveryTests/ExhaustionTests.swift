@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -44,25 +45,29 @@ struct ExhaustionTests {
         _ finder: inout PathFinder, at socketAddress: SocketAddress, _ first: [PathAction]
     ) {
         var toNode = first
-        finder.timeout(at: now, random: &random, into: &toNode)
+        withCoreContext(at: now, random: &random, into: &toNode) { finder.timeout(&$0) }
         var toMember: [PathAction] = []
         while !toNode.isEmpty || !toMember.isEmpty {
             let (outgoing, incoming) = (toNode, toMember)
             (toNode, toMember) = ([], [])
             for case .send(let datagram, nodeAddress) in outgoing {
-                node.receive(
-                    datagram, from: socketAddress, at: now, random: &random, into: &toMember)
+                withCoreContext(at: now, random: &random, into: &toMember) {
+                    node.receive(datagram, from: socketAddress, &$0)
+                }
             }
             for case .send(let datagram, socketAddress) in incoming {
-                finder.receive(
-                    datagram, from: nodeAddress, at: now, random: &random, into: &toNode)
+                withCoreContext(at: now, random: &random, into: &toNode) {
+                    finder.receive(datagram, from: nodeAddress, &$0)
+                }
             }
         }
     }
 
     private mutating func seal(_ body: [UInt8], _ finder: inout PathFinder) -> [UInt8] {
         var actions: [PathAction] = []
-        finder.send(body, to: node.localNode, at: .zero, random: &random, into: &actions)
+        withCoreContext(at: .zero, random: &random, into: &actions) {
+            finder.send(body, to: node.localNode, &$0)
+        }
         for case .send(let datagram, _) in actions { return datagram }
         return []
     }
@@ -70,7 +75,9 @@ struct ExhaustionTests {
     /// Delivers a datagram to the node and returns its actions.
     private mutating func deliver(_ datagram: [UInt8], from source: SocketAddress) -> [PathAction] {
         var actions: [PathAction] = []
-        node.receive(datagram, from: source, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            node.receive(datagram, from: source, &$0)
+        }
         return actions
     }
 
@@ -114,14 +121,16 @@ struct ExhaustionTests {
         var present = member(2, boot: 12)
         present.admit(Self.credential(1))
         var actions: [PathAction] = []
-        present.recordPacket(
-            of: node.localNode, from: nodeAddress, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            present.recordPacket(of: node.localNode, from: nodeAddress, &$0)
+        }
         let answer = deliver(seal([2], &present), from: home)
         #expect(messages(answer).isEmpty)
         for ping in sent(answer, to: home) {
             var answers: [PathAction] = []
-            present.receive(
-                ping, from: nodeAddress, at: now, random: &random, into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                present.receive(ping, from: nodeAddress, &$0)
+            }
             exchange(&present, at: home, answers)
         }
         #expect(messages(deliver(seal([3], &present), from: home)) == [[3]])
@@ -139,7 +148,7 @@ struct ExhaustionTests {
         friend.addCandidate(Self.address(50), source: .configured, at: now)
         for _ in 0..<4 {
             var actions: [PathAction] = []
-            friend.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { friend.timeout(&$0) }
             hellos += sent(actions, to: Self.address(50))
             now = now + .seconds(12)
         }
@@ -154,7 +163,7 @@ struct ExhaustionTests {
                 }
             }
             var actions: [PathAction] = []
-            node.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
             answered += sent(actions, to: target).reduce(0) { $0 + $1.count }
             now = now + .seconds(1)
         }
@@ -180,7 +189,7 @@ struct ExhaustionTests {
         }
         node.addCandidate(Self.address(5_003), source: .configured, at: now)
         var actions: [PathAction] = []
-        node.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         #expect(sent(actions, to: Self.address(5_001)).count == 1)
         #expect(sent(actions, to: Self.address(5_003)).count == 1)
     }
@@ -191,9 +200,9 @@ struct ExhaustionTests {
             node.addCandidate(Self.address(number), source: .member, at: now)
         }
         var actions: [PathAction] = []
-        node.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         node.addCandidate(Self.address(5_000), source: .member, at: now)
-        node.timeout(at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         #expect(sent(actions, to: Self.address(5_000)).count == 1)
     }
 
@@ -241,7 +250,7 @@ struct ExhaustionTests {
         for _ in 0..<20 {
             now = now + .seconds(5)
             var actions: [PathAction] = []
-            node.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
         }
         #expect(node.relayedChannels.isEmpty)
     }
@@ -263,7 +272,7 @@ struct ExhaustionTests {
                 var actions = deliver(
                     seal(PathMessage.punchRequest(request).encode(), &attacker),
                     from: Self.address(2))
-                node.timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
                 for action in actions {
                     switch action {
                     case .send(_, let target), .sendWithTTL(_, let target, _):
@@ -297,7 +306,7 @@ struct ExhaustionTests {
         while now < end, !isDone(open) {
             now = now + .milliseconds(50)
             var actions: [PathAction] = []
-            node.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { node.timeout(&$0) }
             for case .socket(let command) in actions {
                 if case .openSocket(let id) = command { open.insert(id) }
                 if case .closeSocket(let id) = command { open.remove(id) }
@@ -317,16 +326,18 @@ struct ExhaustionTests {
             SocketEvent.socketOpened(id, port: 5_000),
             .flowOpened(flow, socket: id, remote: Self.address(2)),
         ] {
-            node.handle(event, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { node.handle(event, &$0) }
         }
         var friend = member(2)
-        friend.recordPacket(
-            of: node.localNode, from: nodeAddress, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            friend.recordPacket(of: node.localNode, from: nodeAddress, &$0)
+        }
         let pings = deliver(seal([1], &friend), from: flow)
         for case .send(let datagram, flow) in pings {
             var answers: [PathAction] = []
-            friend.receive(
-                datagram, from: nodeAddress, at: now, random: &random, into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                friend.receive(datagram, from: nodeAddress, &$0)
+            }
             for case .send(let answer, _) in answers { _ = deliver(answer, from: flow) }
         }
         open = sockets(after: .seconds(10), isOpen: open)
@@ -339,7 +350,7 @@ struct ExhaustionTests {
         var open = openSockets(for: 2)
         #expect(open.count == 1)
         var actions: [PathAction] = []
-        node.remove(Self.credential(2).node, into: &actions)
+        withCoreContext(into: &actions) { node.remove(Self.credential(2).node, &$0) }
         for case .socket(.closeSocket(let id)) in actions { open.remove(id) }
         #expect(open.isEmpty)
     }

@@ -1,3 +1,4 @@
+import CoreInputs
 import MeshBase
 import PathDiscovery
 import Testing
@@ -108,7 +109,7 @@ struct FailoverTests {
         let member = testConfiguration(2)
         var actions: [PathAction] = []
         network.blockedPairs = [[0, 1]]
-        network.finders[0].remove(member.node, into: &actions)
+        withCoreContext(into: &actions) { network.finders[0].remove(member.node, &$0) }
         network.finders[0].admit(try #require(member.verifyCredential(member.credential)))
         network.finders[0].setGrace(.seconds(40))
         network.finders[0].keepAlive(
@@ -137,8 +138,9 @@ func leavesFilteredPath() throws {
     var actions: [PathAction] = []
     for near in [0, 1] {
         let proof = try #require(network.lastTunnelProbes[near])
-        network.finders[near].tunnelResponded(
-            network.node(1 - near), to: proof, at: network.now, into: &actions)
+        withCoreContext(at: network.now, into: &actions) {
+            network.finders[near].tunnelResponded(network.node(1 - near), to: proof, &$0)
+        }
     }
     network.run(.seconds(30))
     #expect(paths(network) == [false, false])

@@ -126,8 +126,9 @@ func defaultRoute() {
     network.run(.seconds(30))
     #expect(!network.finders[0].observedAddresses.isEmpty)
     var actions: [PathAction] = []
-    network.finders[0].defaultRouteChanged(
-        at: network.now, random: &network.random, into: &actions)
+    withCoreContext(at: network.now, random: &network.random, into: &actions) {
+        network.finders[0].defaultRouteChanged(&$0)
+    }
     let isProbed = actions.contains { action in
         if case .send(_, let target) = action { target == network.addresses[1] } else { false }
     }

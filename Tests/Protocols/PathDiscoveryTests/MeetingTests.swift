@@ -18,29 +18,33 @@ struct MeetingTests {
             finder = PathFinder(configuration: testConfiguration(number))
             finder.setCanOpenSockets(true)
             external = SocketAddress(ip: .v4(0x2D12_0002 + UInt32(number) << 8), port: 700)
-            finder.setDiscovered(
-                external, hasRandomPorts: hasRandomPorts, endpoints: [], at: now, random: &random,
-                into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                finder.setDiscovered(external, hasRandomPorts: hasRandomPorts, endpoints: [], &$0)
+            }
         }
 
         /// Returns this node's new request.
         mutating func ask(seeking members: Set<NodeID> = []) throws -> MeetingRequest {
-            finder.requestMeetings(seeking: members, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                finder.requestMeetings(seeking: members, &$0)
+            }
             return try #require(requests.last)
         }
 
         mutating func read(_ request: MeetingRequest, isRotated: Bool = false, for span: Duration) {
             actions = []
-            finder.receive(
-                request, isUnderRotatedSecret: isRotated, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                finder.receive(request, isUnderRotatedSecret: isRotated, &$0)
+            }
             let end = now + span
             var handled = 0
             while let due = finder.deadline, due <= end {
                 now = max(now, due)
-                finder.timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) { finder.timeout(&$0) }
                 for case .socket(.openSocket(let id)) in actions.dropFirst(handled) {
-                    finder.handle(
-                        .socketOpened(id, port: 9_000), at: now, random: &random, into: &actions)
+                    withCoreContext(at: now, random: &random, into: &actions) {
+                        finder.handle(.socketOpened(id, port: 9_000), &$0)
+                    }
                 }
                 handled = actions.count
             }
@@ -88,10 +92,11 @@ struct MeetingTests {
     @Test("Two nodes with the same public address report the missing hairpinning")
     func sharedAddress() throws {
         var (anna, bert) = (Site(1), Site(2))
-        bert.finder.setDiscovered(
-            SocketAddress(ip: anna.external.ip, port: 701), hasRandomPorts: false,
-            endpoints: [SocketAddress(ip: .v4(0x6440_0007), port: 701)], at: bert.now,
-            random: &bert.random, into: &bert.actions)
+        withCoreContext(at: bert.now, random: &bert.random, into: &bert.actions) {
+            bert.finder.setDiscovered(
+                SocketAddress(ip: anna.external.ip, port: 701), hasRandomPorts: false,
+                endpoints: [SocketAddress(ip: .v4(0x6440_0007), port: 701)], &$0)
+        }
         bert.read(try anna.ask(), for: .seconds(2))
         anna.read(try #require(bert.requests.last), for: .seconds(40))
         let unreached = try #require(anna.finder.unreachedMachines(at: anna.now).first)

@@ -14,9 +14,10 @@ struct NATKeepaliveTests {
             capabilities: PathCapability.relays | PathCapability.isMetered)
         if isBehindNAT {
             var actions: [PathAction] = []
-            network.finders[0].networkChanged(
-                local: [SocketAddress(ip: .v4(0xC0A8_0102), port: 700)], at: network.now,
-                random: &network.random, into: &actions)
+            withCoreContext(at: network.now, random: &network.random, into: &actions) {
+                network.finders[0].networkChanged(
+                    local: [SocketAddress(ip: .v4(0xC0A8_0102), port: 700)], &$0)
+            }
         }
         network.keepAlive(1, for: .seconds(1_000))
         network.run(.seconds(60))
@@ -65,9 +66,11 @@ struct NATKeepaliveTests {
     func stranger(kind: UInt8) {
         var network = idleNetwork()
         var actions: [PathAction] = []
-        network.finders[1].receive(
-            [0xEB, 0x56, 1, kind, 1, 2, 3, 4, 5, 6, 7, 8], from: network.secondAddresses[0],
-            at: network.now, random: &network.random, into: &actions)
+        withCoreContext(at: network.now, random: &network.random, into: &actions) {
+            network.finders[1].receive(
+                [0xEB, 0x56, 1, kind, 1, 2, 3, 4, 5, 6, 7, 8], from: network.secondAddresses[0], &$0
+            )
+        }
         #expect(actions.count == 1)
         #expect(actions.allSatisfy { if case .dropped = $0 { true } else { false } })
     }

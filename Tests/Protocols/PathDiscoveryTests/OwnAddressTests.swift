@@ -13,14 +13,18 @@ private func natBehavior(seenAt addresses: [SocketAddress]) -> NATBehavior {
         var observer = PathFinder(configuration: testConfiguration(number))
         finder.addCandidate(socketAddress, source: .configured, at: now)
         var hellos: [PathAction] = []
-        finder.timeout(at: now, random: &random, into: &hellos)
+        withCoreContext(at: now, random: &random, into: &hellos) { finder.timeout(&$0) }
         var answers: [PathAction] = []
         for case .send(let hello, socketAddress) in hellos {
-            observer.receive(hello, from: outside, at: now, random: &random, into: &answers)
+            withCoreContext(at: now, random: &random, into: &answers) {
+                observer.receive(hello, from: outside, &$0)
+            }
         }
         var unused: [PathAction] = []
         for case .send(let welcome, outside) in answers {
-            finder.receive(welcome, from: socketAddress, at: now, random: &random, into: &unused)
+            withCoreContext(at: now, random: &random, into: &unused) {
+                finder.receive(welcome, from: socketAddress, &$0)
+            }
         }
     }
     return finder.natBehavior

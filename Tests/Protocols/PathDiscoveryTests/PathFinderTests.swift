@@ -27,7 +27,9 @@ private struct Site {
     mutating func settle() {
         for index in finders.indices {
             var actions: [PathAction] = []
-            finders[index].timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) {
+                finders[index].timeout(&$0)
+            }
             deliver(actions, from: index)
         }
     }
@@ -37,8 +39,9 @@ private struct Site {
         for case .send(let datagram, let target) in actions {
             guard let receiver = addresses.firstIndex(of: target) else { continue }
             var replies: [PathAction] = []
-            finders[receiver].receive(
-                datagram, from: addresses[sender], at: now, random: &random, into: &replies)
+            withCoreContext(at: now, random: &random, into: &replies) {
+                finders[receiver].receive(datagram, from: addresses[sender], &$0)
+            }
             deliver(replies, from: receiver)
         }
     }
@@ -70,12 +73,14 @@ func duplicateIdentity() {
     var restarted = PathFinder(configuration: later)
     for case .send(let datagram, _) in earlier.log[0] + earlier.log[1] {
         var actions: [PathAction] = []
-        restarted.receive(
-            datagram, from: earlier.addresses[1], at: earlier.now, random: &earlier.random,
-            into: &actions)
+        withCoreContext(at: earlier.now, random: &earlier.random, into: &actions) {
+            restarted.receive(datagram, from: earlier.addresses[1], &$0)
+        }
     }
     var claims: [PathAction] = []
-    restarted.timeout(at: earlier.now, random: &earlier.random, into: &claims)
+    withCoreContext(at: earlier.now, random: &earlier.random, into: &claims) {
+        restarted.timeout(&$0)
+    }
     #expect(!claims.contains { if case .send = $0 { true } else { false } })
 
     // A reflected hello is not a clone either.
@@ -97,7 +102,9 @@ func oneAddress() {
 
     var actions: [PathAction] = []
     let peer = introductions(site.log[0])[0].peer.node
-    site.finders[0].send([1, 2, 3], to: peer, at: site.now, random: &site.random, into: &actions)
+    withCoreContext(at: site.now, random: &site.random, into: &actions) {
+        site.finders[0].send([1, 2, 3], to: peer, &$0)
+    }
     site.deliver(actions, from: 0)
     let received = site.log[1].compactMap {
         if case .message(_, let body) = $0 { body } else { nil }
@@ -137,8 +144,9 @@ func garbage() {
             datagram[index] = byte
         }
         var actions: [PathAction] = []
-        site.finders[1].receive(
-            datagram, from: site.addresses[0], at: site.now, random: &site.random, into: &actions)
+        withCoreContext(at: site.now, random: &site.random, into: &actions) {
+            site.finders[1].receive(datagram, from: site.addresses[0], &$0)
+        }
         #expect(actions.count == 1)
         guard case .dropped = actions.first else {
             Issue.record("length \(length) caused \(actions)")
@@ -155,7 +163,9 @@ func replayedMessages() {
     site.settle()
     let node = (0...1).map { site.finders[$0].localNode }
     var actions: [PathAction] = []
-    site.finders[0].send([7], to: node[1], at: site.now, random: &site.random, into: &actions)
+    withCoreContext(at: site.now, random: &site.random, into: &actions) {
+        site.finders[0].send([7], to: node[1], &$0)
+    }
     guard case .send(let datagram, _) = actions[0] else {
         Issue.record("unexpected actions: \(actions)")
         return
@@ -164,8 +174,9 @@ func replayedMessages() {
     for attempt in 0..<3 {
         var results: [PathAction] = []
         let source = attempt == 0 ? site.addresses[0] : elsewhere
-        site.finders[1].receive(
-            datagram, from: source, at: site.now, random: &site.random, into: &results)
+        withCoreContext(at: site.now, random: &site.random, into: &results) {
+            site.finders[1].receive(datagram, from: source, &$0)
+        }
         if attempt == 0 {
             guard case .message = results[0] else { Issue.record("lost"); return }
         } else {
@@ -175,14 +186,17 @@ func replayedMessages() {
     #expect(site.finders[1].address(of: node[0]) == site.addresses[0])
 
     var fresh: [PathAction] = []
-    site.finders[0].send([8], to: node[1], at: site.now, random: &site.random, into: &fresh)
+    withCoreContext(at: site.now, random: &site.random, into: &fresh) {
+        site.finders[0].send([8], to: node[1], &$0)
+    }
     guard case .send(let next, _) = fresh[0] else {
         Issue.record("unexpected actions: \(fresh)")
         return
     }
     var results: [PathAction] = []
-    site.finders[1].receive(
-        next, from: elsewhere, at: site.now, random: &site.random, into: &results)
+    withCoreContext(at: site.now, random: &site.random, into: &results) {
+        site.finders[1].receive(next, from: elsewhere, &$0)
+    }
     #expect(
         site.finders[1].address(of: node[0]) == site.addresses[0],
         "a message says that the member may have moved; an answer proves it")
@@ -205,20 +219,25 @@ func replayedHello() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
     var actions: [PathAction] = []
-    site.finders[0].timeout(at: site.now, random: &site.random, into: &actions)
+    withCoreContext(at: site.now, random: &site.random, into: &actions) {
+        site.finders[0].timeout(&$0)
+    }
     site.deliver(actions, from: 0)
     // Capture a hello that was never delivered.
     let elsewhere = SocketAddress(ip: .v4(0x0A09_0909), port: 9)
     site.finders[0].addCandidate(elsewhere, source: .lan, at: site.now)
     actions = []
-    site.finders[0].timeout(at: site.now, random: &site.random, into: &actions)
+    withCoreContext(at: site.now, random: &site.random, into: &actions) {
+        site.finders[0].timeout(&$0)
+    }
     guard case .send(let hello, _) = actions[0] else {
         Issue.record("unexpected actions: \(actions)")
         return
     }
     var results: [PathAction] = []
-    site.finders[1].receive(
-        hello, from: elsewhere, at: site.now, random: &site.random, into: &results)
+    withCoreContext(at: site.now, random: &site.random, into: &results) {
+        site.finders[1].receive(hello, from: elsewhere, &$0)
+    }
     #expect(site.finders[1].address(of: site.finders[0].localNode) == site.addresses[0])
     guard case .send(let welcome, let target) = results[0] else {
         Issue.record("no welcome")
@@ -235,12 +254,15 @@ func welcomeLimit() {
             SocketAddress(ip: site.addresses[1].ip, port: port), source: .lan, at: site.now)
     }
     var actions: [PathAction] = []
-    site.finders[0].timeout(at: site.now, random: &site.random, into: &actions)
+    withCoreContext(at: site.now, random: &site.random, into: &actions) {
+        site.finders[0].timeout(&$0)
+    }
     var welcomes = 0
     for case .send(let hello, _) in actions {
         var results: [PathAction] = []
-        site.finders[1].receive(
-            hello, from: site.addresses[0], at: site.now, random: &site.random, into: &results)
+        withCoreContext(at: site.now, random: &site.random, into: &results) {
+            site.finders[1].receive(hello, from: site.addresses[0], &$0)
+        }
         for case .send in results { welcomes += 1 }
     }
     #expect(welcomes == 20)
@@ -295,7 +317,9 @@ func twoAddresses() {
         var waiting: [(sender: Int, actions: [PathAction])] = []
         for index in site.finders.indices {
             var actions: [PathAction] = []
-            site.finders[index].timeout(at: site.now, random: &site.random, into: &actions)
+            withCoreContext(at: site.now, random: &site.random, into: &actions) {
+                site.finders[index].timeout(&$0)
+            }
             waiting.append((index, actions))
         }
         while !waiting.isEmpty {
@@ -308,9 +332,9 @@ func twoAddresses() {
                 // Hellos and welcomes are the only large datagrams.
                 if datagram.count > 700 { introductions += 1 }
                 var replies: [PathAction] = []
-                site.finders[1 - sender].receive(
-                    datagram, from: network[sender], at: site.now, random: &site.random,
-                    into: &replies)
+                withCoreContext(at: site.now, random: &site.random, into: &replies) {
+                    site.finders[1 - sender].receive(datagram, from: network[sender], &$0)
+                }
                 waiting.append((1 - sender, replies))
             }
         }

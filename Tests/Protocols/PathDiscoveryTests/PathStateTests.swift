@@ -56,9 +56,10 @@ func stalePathState() {
 func unvalidatedPath() {
     var network = liveNetwork()
     var actions: [PathAction] = []
-    network.finders[0].recordPacket(
-        of: network.node(1), from: network.secondAddresses[1], at: network.now,
-        random: &network.random, into: &actions)
+    let (sender, source) = (network.node(1), network.secondAddresses[1])
+    withCoreContext(at: network.now, random: &network.random, into: &actions) {
+        network.finders[0].recordPacket(of: sender, from: source, &$0)
+    }
     let report = network.finders[0].report(of: network.node(1), at: network.now)
     let path = report?.paths.first { $0.address == network.secondAddresses[1] }
     #expect(path?.state == .unvalidated && path?.isUsable == false)

@@ -1,3 +1,4 @@
+import CoreInputs
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -17,7 +18,7 @@ private struct Bench {
 
     init() {
         mapper = PortMapper(internalPort: 41_641, random: &random)
-        mapper.setGateway(gateway, client: client, at: now, into: &actions)
+        withCoreContext(at: now, into: &actions) { mapper.setGateway(gateway, client: client, &$0) }
     }
 
     /// Returns the datagrams sent since the last call.
@@ -27,7 +28,9 @@ private struct Bench {
     }
 
     mutating func receive(_ datagram: [UInt8], from source: SocketAddress = server) {
-        mapper.receive(datagram, from: source, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            mapper.receive(datagram, from: source, &$0)
+        }
     }
 
     /// Advances time through the mapper's next `rounds` deadlines.
@@ -35,7 +38,7 @@ private struct Bench {
         for _ in 0..<rounds {
             guard let due = mapper.deadline else { return }
             now = max(now, due)
-            mapper.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { mapper.timeout(&$0) }
         }
     }
 
@@ -49,9 +52,9 @@ private struct Bench {
     }
 
     mutating func answer(_ number: UInt32, _ text: String?) {
-        mapper.exchanged(
-            number, answer: text.map { Array($0.utf8) }, at: now, random: &random,
-            into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) { step in
+            mapper.exchanged(number, answer: text.map { Array($0.utf8) }, &step)
+        }
     }
 
     var state: StateSnapshot { StateSnapshot(mapper) }
@@ -96,7 +99,7 @@ func renewal() throws {
     #expect(second[42..<44] == bytes("c353")[...], "what stands is wished for")
     bench.receive(pcpResponse(to: second))
     bench.actions = []
-    bench.mapper.leave(into: &bench.actions)
+    withCoreContext(into: &bench.actions) { bench.mapper.leave(&$0) }
     let last = try #require(bench.sent().last)
     #expect(last[4..<8] == bytes("00000000")[...], "a lifetime of 0 removes it")
     #expect(last[24..<36] == first[24..<36])
@@ -116,7 +119,7 @@ func natPMP() throws {
     #expect(bench.mapper.mapped == SocketAddress(ip: .v4(0x2D12_0202), port: 50_003))
     #expect(bench.mapper.mappedBy == .natPMP)
     bench.actions = []
-    bench.mapper.leave(into: &bench.actions)
+    withCoreContext(into: &bench.actions) { bench.mapper.leave(&$0) }
     #expect(bench.sent() == [bytes("0001 0000 a2a9 0000 00000000")])
 }
 
@@ -240,7 +243,7 @@ func upnp() {
     bench.answer(number, "HTTP/1.1 200 OK\r\n\r\n")
     #expect(bench.mapper.mappedBy == .upnp && bench.mapper.mapped?.ip == .v4(0x2D12_0202))
     bench.actions = []
-    bench.mapper.leave(into: &bench.actions)
+    withCoreContext(into: &bench.actions) { bench.mapper.leave(&$0) }
     request = bench.request().1
     #expect(request.contains("#DeletePortMapping"))
 }

@@ -1,3 +1,4 @@
+import CoreInputs
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -47,7 +48,7 @@ func lastRelay(othersRefuse: Bool) throws {
         network.blockedPairs.insert([1, index])
         if othersRefuse {
             var actions: [PathAction] = []
-            network.finders[index].remove(other, into: &actions)
+            withCoreContext(into: &actions) { network.finders[index].remove(other, &$0) }
         }
     }
     network.keepAlive(1)
@@ -128,7 +129,7 @@ func overloadWaitsForAddresses(hasData: Bool) throws {
     network.blockedPairs = [[0, 1]]
     for near in [0, 1] { network.keepAlive(2, by: near, for: .seconds(9_000)) }
     network.run(.seconds(3_600))
-    network.finders[0].remove(network.node(1), into: &actions)
+    withCoreContext(into: &actions) { network.finders[0].remove(network.node(1), &$0) }
     network.finders[0].admit(try #require(member.verifyCredential(member.credential)))
     network.finders[0].setGrace(.seconds(80))
     network.resetCounters()
@@ -179,7 +180,9 @@ func closedStreamCarriesNoChannels() throws {
     func report(_ event: SocketEvent) {
         let now = network.now
         var random = SeededGenerator(seed: 5)
-        network.finders[0].handle(event, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            network.finders[0].handle(event, &$0)
+        }
     }
     func channelEnds() -> [SocketAddress] {
         network.finders[0].forwardedChannels.flatMap { [$0.first, $0.second] }
@@ -195,9 +198,10 @@ func closedStreamCarriesNoChannels() throws {
     network.run(.milliseconds(100))
     network.translate(1, to: udp)
     network.run(.seconds(5))
-    network.finders[0].followRelayFrame(
-        RelayFrame.encapsulate([4], channel: channel), from: stream, at: network.now, into: &actions
-    )
+    withCoreContext(at: network.now, into: &actions) {
+        network.finders[0].followRelayFrame(
+            RelayFrame.encapsulate([4], channel: channel), from: stream, &$0)
+    }
     try #require(channelEnds().contains(stream))
 
     report(.ended(stream))

@@ -69,18 +69,23 @@ private struct SlowNetwork {
             inFlight.removeAll { $0.arrival <= now }
             for datagram in due {
                 var actions: [PathAction] = []
-                finders[datagram.receiver].receive(
-                    datagram.bytes, from: datagram.source, at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    finders[datagram.receiver].receive(datagram.bytes, from: datagram.source, &$0)
+                }
                 send(actions, from: datagram.receiver)
             }
             for index in finders.indices {
                 var actions: [PathAction] = []
                 if nextMessage <= now {
-                    finders[index].keepAlive(node(1 - index), candidates: [], at: now)
-                    finders[index].send(
-                        [1, 2, 3], to: node(1 - index), at: now, random: &random, into: &actions)
+                    let peer = node(1 - index)
+                    finders[index].keepAlive(peer, candidates: [], at: now)
+                    withCoreContext(at: now, random: &random, into: &actions) {
+                        finders[index].send([1, 2, 3], to: peer, &$0)
+                    }
                 }
-                finders[index].timeout(at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    finders[index].timeout(&$0)
+                }
                 send(actions, from: index)
             }
             if nextMessage <= now { nextMessage = now + .seconds(1) }

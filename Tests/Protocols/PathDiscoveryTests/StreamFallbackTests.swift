@@ -1,3 +1,4 @@
+import CoreInputs
 import Cryptography
 import MeshBase
 import NetAddress
@@ -37,13 +38,15 @@ private struct Bench {
         var attempts: [(after: Duration, address: SocketAddress, kind: StreamKind)] = []
         while let due = finder.deadline, due <= begin + span {
             now = max(now, due)
-            finder.timeout(at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { finder.timeout(&$0) }
             let commands = actions
             actions = []
             for case .socket(.connect(let address, let kind)) in commands {
                 attempts.append((now - begin, address, kind))
                 guard let event = answer(address, kind) else { continue }
-                finder.handle(event, at: now, random: &random, into: &actions)
+                withCoreContext(at: now, random: &random, into: &actions) {
+                    finder.handle(event, &$0)
+                }
             }
         }
         now = begin + span
@@ -128,8 +131,9 @@ func twoStreams() {
     arguments: [true, false])
 func ignoredStreams(isMetered: Bool) {
     var bench = Bench()
-    bench.finder.setCapabilities(
-        isMetered ? PathCapability.isMetered : 0, at: bench.now, into: &bench.actions)
+    withCoreContext(at: bench.now, into: &bench.actions) {
+        bench.finder.setCapabilities(isMetered ? PathCapability.isMetered : 0, &$0)
+    }
     var port: UInt16 = 40_000
     // The attempts in the first twelve minutes, and in the ten after those.
     var (early, later) = (0, 0)
@@ -142,8 +146,9 @@ func ignoredStreams(isMetered: Bool) {
             return .connected(address, to: remote, kind)
         }
         for address in opened {
-            bench.finder.handle(
-                .ended(address), at: bench.now, random: &bench.random, into: &bench.actions)
+            withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+                bench.finder.handle(.ended(address), &$0)
+            }
         }
         if second < 12 * 60 { early += opened.count } else { later += opened.count }
     }
@@ -175,8 +180,9 @@ func strayEvents() {
         .ended(stream), .failed(world, .plain), .connected(world, to: world, .plain),
         .accepted(world, from: world), .flowOpened(stream, socket: 7, remote: world),
     ] {
-        bench.finder.handle(
-            event, at: bench.now, random: &bench.random, into: &bench.actions)
+        withCoreContext(at: bench.now, random: &bench.random, into: &bench.actions) {
+            bench.finder.handle(event, &$0)
+        }
     }
     let after = StateSnapshot(bench.finder)
     #expect(after.changes(since: before) == [] && bench.actions.isEmpty)

@@ -63,8 +63,9 @@ struct TestNetwork {
         let networks = hasSecondNetwork ? [addresses, secondAddresses] : [addresses]
         for near in finders.indices {
             var actions: [PathAction] = []
-            finders[near].networkChanged(
-                local: networks.map { $0[near] }, at: now, random: &random, into: &actions)
+            withCoreContext(at: now, random: &random, into: &actions) { step in
+                finders[near].networkChanged(local: networks.map { $0[near] }, &step)
+            }
             for far in finders.indices where near != far {
                 for network in networks {
                     finders[near].addCandidate(network[far], source: .lan, at: now)
@@ -83,14 +84,20 @@ struct TestNetwork {
     /// Reports a tunnel packet of the second member to the first one.
     mutating func receiveData(from source: SocketAddress) {
         var actions: [PathAction] = []
-        finders[0].recordPacket(of: node(1), from: source, at: now, random: &random, into: &actions)
+        let sender = node(1)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            finders[0].recordPacket(of: sender, from: source, &$0)
+        }
         execute(actions, of: 0)
     }
 
     /// Sends a message that is not a path message, as the failure detector does.
     mutating func sendMessage(from sender: Int, to receiver: Int) {
         var actions: [PathAction] = []
-        finders[sender].send([1], to: node(receiver), at: now, random: &random, into: &actions)
+        let target = node(receiver)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            finders[sender].send([1], to: target, &$0)
+        }
         execute(actions, of: sender)
     }
 
@@ -120,7 +127,9 @@ struct TestNetwork {
             for index in finders.indices {
                 if let due = finders[index].deadline, due <= now {
                     var actions: [PathAction] = []
-                    finders[index].timeout(at: now, random: &random, into: &actions)
+                    withCoreContext(at: now, random: &random, into: &actions) {
+                        finders[index].timeout(&$0)
+                    }
                     execute(actions, of: index)
                 }
             }
@@ -175,7 +184,9 @@ struct TestNetwork {
             case nil: return
             }
         }
-        finders[index].receive(datagram, from: source, at: now, random: &random, into: &actions)
+        withCoreContext(at: now, random: &random, into: &actions) {
+            finders[index].receive(datagram, from: source, &$0)
+        }
         execute(actions, of: index)
     }
 

@@ -233,7 +233,7 @@ struct HandshakeTests {
         let isAdded = alice.device.setPeer(
             TunnelPeerConfiguration(publicKey: key, endpoint: bob.address), defersKeyAgreement: true
         )
-        alice.perform { $0.connect(key, at: $1, random: &$2, into: &$3) }
+        alice.perform { $0.connect(key, &$1) }
         #expect(isAdded)
         #expect(world.count(ofType: 1) == (isValid ? 1 : 0))
     }
@@ -241,8 +241,8 @@ struct HandshakeTests {
     @Test("Removing a peer removes its sessions and rejects its initiations")
     func removal() {
         let pair = Pair.connected()
-        pair.bob.perform { device, _, _, actions in
-            device.removePeer(pair.alice.key, into: &actions)
+        pair.bob.perform { device, context in
+            device.removePeer(pair.alice.key, into: &context.actions)
         }
         #expect(pair.bob.installed.isEmpty && pair.bob.sending.isEmpty)
         #expect(pair.bob.device.deadline == nil)

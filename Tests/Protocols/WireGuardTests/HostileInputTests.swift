@@ -15,7 +15,7 @@ struct HostileInputTests {
         let before = host.snapshot()
         let drops = host.drops.count
         let sent = host.world.sent.count
-        host.perform { $0.receive(bytes, from: source, at: $1, random: &$2, into: &$3) }
+        host.perform { $0.receive(bytes, from: source, &$1) }
         return (
             Array(host.drops.dropFirst(drops)), host.snapshot() != before,
             host.world.sent.count - sent

@@ -52,8 +52,8 @@ struct LifetimeTests {
         pair.exchange(0)
         pair.world.run(for: .milliseconds(100))
         let previous = Set(pair.alice.installed.keys)
-        pair.alice.perform { device, now, random, actions in
-            device.discardSessions(at: now, random: &random, into: &actions)
+        pair.alice.perform { device, context in
+            device.discardSessions(&context)
         }
         #expect(pair.alice.installed.isEmpty && pair.alice.sending.isEmpty)
         pair.world.run(for: .milliseconds(500))
@@ -154,10 +154,12 @@ struct LifetimeTests {
         #expect(before != nil)
         pair.alice.restart()
         pair.alice.add(pair.bob, endpoint: pair.bob.address)
-        pair.alice.perform { device, now, random, actions in
-            let past = Now(
-                boot: now.boot, wall: WallTime(seconds: now.wall.seconds - 3600, nanoseconds: 0))
-            device.connect(pair.bob.key, at: past, random: &random, into: &actions)
+        pair.alice.perform { device, context in
+            var past = context.now
+            past.wall = WallTime(seconds: past.wall.seconds - 3600)
+            withCoreContext(at: past, random: &context.random, into: &context.actions) {
+                device.connect(pair.bob.key, &$0)
+            }
         }
         pair.world.run(for: .seconds(1))
         #expect(pair.bob.drops.isEmpty)
@@ -171,7 +173,9 @@ struct LifetimeTests {
         var actions: [TunnelAction] = []
         var device = pair.alice.device
         var random = SeededGenerator(seed: 9)
-        device.connect(pair.bob.key, at: pair.world.clock, random: &random, into: &actions)
+        withCoreContext(at: pair.world.clock, random: &random, into: &actions) {
+            device.connect(pair.bob.key, &$0)
+        }
         guard case .reserveTimestamp(let stamp) = actions.first, actions.count == 2 else {
             Issue.record("expected a reservation and a message, in this order: \(actions)")
             return
@@ -181,7 +185,7 @@ struct LifetimeTests {
         let later = Now(
             boot: pair.world.now + .seconds(6),
             wall: WallTime(seconds: pair.world.clock.wall.seconds + 3_000))
-        device.timeout(at: later, random: &random, into: &actions)
+        withCoreContext(at: later, random: &random, into: &actions) { device.timeout(&$0) }
         #expect(actions.count == 1)
     }
 

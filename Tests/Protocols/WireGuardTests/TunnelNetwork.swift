@@ -117,7 +117,7 @@ final class TunnelHost {
     }
 
     func connect(_ peer: TunnelHost) {
-        perform { $0.connect(peer.key, at: $1, random: &$2, into: &$3) }
+        perform { $0.connect(peer.key, &$1) }
     }
 
     /// Sends now or, without a session, queues and connects.
@@ -142,7 +142,7 @@ final class TunnelHost {
     func receive(_ datagram: TunnelNetwork.Datagram) {
         guard datagram.type == 4 else {
             perform {
-                $0.receive(datagram.bytes, from: datagram.source, at: $1, random: &$2, into: &$3)
+                $0.receive(datagram.bytes, from: datagram.source, &$1)
             }
             return
         }
@@ -155,7 +155,7 @@ final class TunnelHost {
         }
         if sending[peer]?.localIndex != index {
             perform {
-                $0.sessionConfirmed(localIndex: index, at: $1, random: &$2, into: &$3)
+                $0.sessionConfirmed(localIndex: index, &$1)
             }
         }
         if device.status(of: peer)?.endpoint != datagram.source {
@@ -166,16 +166,16 @@ final class TunnelHost {
 
     func timeout() {
         guard let deadline = device.deadline, deadline <= world.now else { return }
-        perform { $0.timeout(at: $1, random: &$2, into: &$3) }
+        perform { $0.timeout(&$1) }
     }
 
     func snapshot() -> StateSnapshot { StateSnapshot(device) }
 
     func perform(
-        _ body: (inout TunnelDevice, Now, inout SeededGenerator, inout [TunnelAction]) -> Void
+        _ body: (inout TunnelDevice, inout TunnelContext) -> Void
     ) {
         var actions: [TunnelAction] = []
-        body(&device, world.clock, &random, &actions)
+        withCoreContext(at: world.clock, random: &random, into: &actions) { body(&device, &$0) }
         for action in actions { execute(action) }
     }
 

@@ -2,7 +2,7 @@
 //
 //     client -> 127.0.0.9:port -> this machine -> 127.0.0.1:target  server
 
-import ClusterPlan
+import ClusterModel
 import Configuration
 import Foundation
 import LinuxIO

@@ -1,4 +1,3 @@
-import ClusterPlan
 import MeshBase
 import Prerequisites
 import Simulator

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Simulator
 
 /// Deployments in which the generator has found faults. The seed determines only keys and timing.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Prerequisites
 import Simulator
 import Testing

@@ -1,6 +1,6 @@
 import AccessPolicy
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import DNS
 import MeshBase
 import MeshNode
@@ -73,7 +73,7 @@ import Testing
         arguments: [false, true])
     func clusterRoles(ignoresPolicy: Bool) throws {
         var options = SimulationOptions(
-            seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 5))
+            seed: 3, machines: 5, policy: BootstrapPolicy(voterLimit: 5, servers: 5))
         options.startSpread = .milliseconds(1)
         options.keepsLogs = true
         let open = Simulation(options: options)
@@ -97,7 +97,7 @@ import Testing
         #expect(view(others[0], in: world)?.role == .agent)
         #expect(view(barred, in: world)?.role == nil)
         #expect(view(barred, in: world)?.reason.contains("access policy") == true)
-        for log in world.foundingLogs(of: others[1]) {
+        for log in world.bootstrapLogs(of: others[1]) {
             #expect(try NodeLogReplay(log).difference == nil)
         }
     }

@@ -184,7 +184,7 @@ final class AdministeredMesh {
         let source = SocketAddress(ip: .v4(0xC0A8_0900 + host), port: 41_641)
         var sends: [PathAction] = []
         paths.addCandidate(source, source: .configured, at: world.now)
-        paths.timeout(at: world.now, random: &random, into: &sends)
+        withCoreContext(at: world.now, random: &random, into: &sends) { paths.timeout(&$0) }
         guard case .send(let hello, _)? = sends.first else { throw NoHello() }
         try #require(world.node(of: index) != nil)
         return world.inject(.datagram(hello, from: source), into: index).contains {

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -11,7 +11,7 @@ import Testing
     @Test("The servers remove a server that the admin log revokes, but not a withdrawn agent")
     func revokedServerIsRemoved() throws {
         let mesh = try AdministeredMesh(seed: 3, machines: 5) {
-            $0.policy = GenesisPolicy(voterLimit: 3, servers: 3)
+            $0.policy = BootstrapPolicy(voterLimit: 3, servers: 3)
         }
         let view = { (index: Int) in
             try mesh.node(index).status(at: mesh.world.clock(of: index).boot).cluster
@@ -39,7 +39,7 @@ import Testing
         arguments: [true, false])
     func forgottenMachineIsRemoved(isServer: Bool) throws {
         let mesh = try AdministeredMesh(seed: 3, machines: 5) {
-            $0.policy = GenesisPolicy(voterLimit: 3, servers: 3)
+            $0.policy = BootstrapPolicy(voterLimit: 3, servers: 3)
         }
         let view = { (index: Int) in
             try mesh.node(index).status(at: mesh.world.clock(of: index).boot).cluster

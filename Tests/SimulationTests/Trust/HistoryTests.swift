@@ -1,5 +1,6 @@
 import AdminLog
-import Consensus
+import Bootstrap
+import Leases
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -74,7 +75,7 @@ struct HistoryTests {
 
     @Test("doctor advises new lease voters when most lease names are in use")
     func leaseNames() throws {
-        let mesh = try InvitedMesh(members: 3, invited: 0, policy: GenesisPolicy(voterLimit: 3))
+        let mesh = try InvitedMesh(members: 3, invited: 0, policy: BootstrapPolicy(voterLimit: 3))
         mesh.run(180)
         for number in 0..<192 {
             #expect(try finding(.capacityLow, in: mesh) == nil)
@@ -92,6 +93,8 @@ struct HistoryTests {
         #expect(
             try finding(.capacityLow, in: mesh)?.remedy
                 == Remedy(.run(.clusterAppoint, on: .thisMachine)))
-        #expect(try mesh.node(0).dutyReport(at: mesh.world.clock(of: 0).boot).areLeasesNearlyFull)
+        #expect(
+            try mesh.node(0).appointmentReport(at: mesh.world.clock(of: 0).boot).areLeasesNearlyFull
+        )
     }
 }

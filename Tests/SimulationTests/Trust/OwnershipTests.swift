@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import Cryptography
 import Ledger
 import MeshBase
@@ -173,15 +173,16 @@ struct OwnershipTests {
         }
         let policyHash = try #require(mesh.token.policy?.hash)
         func reset(_ generation: UInt32, by key: SigningKey) -> [UInt8] {
-            FoundingReset(generation: generation, meshID: mesh.token.meshID, policyHash: policyHash)
-            { key.sign($0).bytes }.encoded
+            BootstrapReset(
+                generation: generation, meshID: mesh.token.meshID, policyHash: policyHash
+            ) { key.sign($0).bytes }.encoded
         }
         func execute(_ bytes: [UInt8], on index: Int) throws {
-            let order = try FoundingOrder(decoding: bytes)
+            let order = try BootstrapOrder(decoding: bytes)
             try mesh.world.perform(on: index) { try $0.cluster.execute(.order(order), &$0.context) }
         }
         func generation(_ index: Int) throws -> UInt32 {
-            try mesh.node(index).cluster.founding.view.generation
+            try mesh.node(index).cluster.bootstrapping.view.generation
         }
         let (owner, forged) = (mesh.newKey(), reset(9, by: mesh.newKey()))
         try execute(reset(2, by: mesh.root), on: 0)
@@ -197,11 +198,11 @@ struct OwnershipTests {
         // This node trusts no reset until it has the transfer.
         mesh.world.changeSettings(of: 2) { $0.owner = owner.publicKey }
         mesh.start(2)
-        #expect(throws: FoundingCommandError.self) { try execute(reset(3, by: mesh.root), on: 2) }
+        #expect(throws: BootstrapCommandError.self) { try execute(reset(3, by: mesh.root), on: 2) }
         try mesh.expect(within: 10, "the listed reset counts") { try generation(2) == 2 }
         mesh.start(1)
         for index in 0...2 {
-            #expect(throws: FoundingCommandError.self) {
+            #expect(throws: BootstrapCommandError.self) {
                 try execute(reset(3, by: mesh.root), on: index)
             }
         }

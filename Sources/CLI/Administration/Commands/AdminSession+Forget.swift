@@ -18,7 +18,7 @@ extension AdminSession {
     {
         // After a rebuild, only the admin log knows the sponsors that were lost.
         let isSponsor = trust.invitations.contains { $0.sponsors.contains(machine.lowercased()) }
-        let member = try trust.members([machine], "forget", orStrangers: isSponsor)[0]
+        let member = try trust.members([machine], "forget", orNonMembers: isSponsor)[0]
         let node = try nodeID(member.id, "forget")
         var command = try sign { signer, _ in try signer.forget(node, through: member.ledgerVersion)
         }
@@ -28,7 +28,7 @@ extension AdminSession {
         var summary = "forgot \(list([member]))"
         var replacementRisks: [AdminRisk] = []
         if let replacement {
-            let successor = try trust.members([replacement], "--replaced-by", orStrangers: true)[0]
+            let successor = try trust.members([replacement], "--replaced-by", orNonMembers: true)[0]
             let succession = try succession(of: member, by: successor)
             command.entries += succession.entries
             replacementRisks = succession.risks

@@ -11,7 +11,7 @@ extension AdminSession {
     func voterHandover(excluding ids: Set<String>) async throws -> (
         risk: AdminRisk, endorsement: RecoveryPlan?
     )? {
-        guard !ids.isEmpty, let duties = try? await client.dutyReport(),
+        guard !ids.isEmpty, let duties = try? await client.appointmentReport(),
             let plan = RecoveryPlan(
                 endorsingWithout: Set(try ids.map { try nodeID($0, "member") }), duties,
                 owner: state.owner)

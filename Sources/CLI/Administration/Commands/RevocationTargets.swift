@@ -9,7 +9,7 @@ extension TrustModel {
     package func revocationTargets(_ machines: [String], keep: [String]?, prompt: Prompt)
         throws(CommandFailure) -> [TrustMemberModel]
     {
-        let targets = try members(machines, "revoke", orStrangers: true)
+        let targets = try members(machines, "revoke", orNonMembers: true)
         if let own = targets.first(where: { $0.id == node }) {
             throw .usageError(
                 "revoke", "\(own.label) is the node that this command is connected to",

@@ -28,7 +28,7 @@ package struct Withdrawal: Encodable {
     ) throws(CommandFailure) {
         self.issuers = issuers
         self.beforeEpoch = beforeEpoch
-        for member in try trust.members(names, "withdraw", orStrangers: true) {
+        for member in try trust.members(names, "withdraw", orNonMembers: true) {
             guard member.id != trust.node || names.contains(where: { $0.lowercased() == member.id })
             else {
                 throw .usageError(

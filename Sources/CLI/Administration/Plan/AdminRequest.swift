@@ -4,8 +4,8 @@ import Membership
 import MeshBase
 import MeshNode
 import Operations
-import RecoveryPlanning
 import ProcessSupport
+import RecoveryPlanning
 
 /// A signed command, with the effects that the operator has asked for. Any other effect is a risk.
 package struct AdminRequest {

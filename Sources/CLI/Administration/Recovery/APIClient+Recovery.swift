@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -8,12 +8,12 @@ import ProcessSupport
 import RecoveryPlanning
 
 extension APIClient {
-    func dutyReport() async throws -> DutyReport {
+    func appointmentReport() async throws -> AppointmentReport {
         try await ask(ShowDuties()).report(with: ask(ShowCluster()))
     }
 
     func recoveryState(_ trust: TrustModel) async throws -> RecoveryState {
-        let duties = try await dutyReport()
+        let duties = try await appointmentReport()
         let entries = try await ask(ShowAdminLog(isBrief: true)).decoded()
         return try RecoveryState(trust, duties: duties, entries: entries)
     }
@@ -41,7 +41,7 @@ extension APIClient {
 }
 
 extension RecoveryState {
-    package init(_ trust: TrustModel, duties: DutyReport, entries: [AdminEntry]) throws {
+    package init(_ trust: TrustModel, duties: AppointmentReport, entries: [AdminEntry]) throws {
         var log = AdminLogInstance(
             AdminLogConfiguration(
                 meshID: trust.meshBytes, root: try nodeID(trust.root, "root"),

@@ -1,6 +1,6 @@
 import AdminLog
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Membership
 import MeshBase

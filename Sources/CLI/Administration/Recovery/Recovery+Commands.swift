@@ -1,6 +1,6 @@
 import AdminLog
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import MeshBase
 import MeshNode

@@ -1,6 +1,5 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
 import HTTPAPI
 import LinuxIO
 import MeshBase

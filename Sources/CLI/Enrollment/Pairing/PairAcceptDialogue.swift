@@ -39,7 +39,9 @@ struct PairAcceptDialogue {
     mutating func run() throws(CommandFailure) {
         Interruption.watch()
         var actions: [ConfiguratorAction] = []
-        configurator.start(at: SystemClock.boot(), random: &random, into: &actions)
+        withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+            configurator.start(&$0)
+        }
         while true {
             for action in actions {
                 if let end = perform(action) { return try finish(end) }
@@ -48,9 +50,9 @@ struct PairAcceptDialogue {
             let (datagrams, hasInput) = network.wait(
                 until: configurator.deadline, input: words == nil ? nil : STDIN_FILENO)
             for datagram in datagrams {
-                configurator.receive(
-                    datagram.bytes, from: datagram.source, at: SystemClock.boot(),
-                    random: &random, into: &actions)
+                withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                    configurator.receive(datagram.bytes, from: datagram.source, &$0)
+                }
             }
             let isInterruptedNow = !isInterrupted && Interruption.signal != nil
             if isInterruptedNow {
@@ -63,9 +65,13 @@ struct PairAcceptDialogue {
             }
             if let answer = isInterruptedNow ? false : hasInput ? readAnswer() : nil {
                 words = nil
-                configurator.decide(answer, at: SystemClock.boot(), into: &actions)
+                withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                    configurator.decide(answer, &$0)
+                }
             }
-            configurator.timeout(at: SystemClock.boot(), random: &random, into: &actions)
+            withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                configurator.timeout(&$0)
+            }
         }
     }
 

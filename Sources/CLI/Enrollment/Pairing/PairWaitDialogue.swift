@@ -123,11 +123,13 @@ package struct PairWaitDialogue {
             network.joinGroups()
             var actions: [EnrolleeAction] = []
             for datagram in network.wait(until: enrollee.deadline).datagrams {
-                enrollee.receive(
-                    datagram.bytes, from: datagram.source, at: SystemClock.boot(),
-                    random: &random, into: &actions)
+                withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                    enrollee.receive(datagram.bytes, from: datagram.source, &$0)
+                }
             }
-            enrollee.timeout(at: SystemClock.boot(), into: &actions)
+            withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                enrollee.timeout(&$0)
+            }
             while !actions.isEmpty {
                 switch actions.removeFirst() {
                 case .send(let bytes, let address): network.send(bytes, to: address)
@@ -140,7 +142,9 @@ package struct PairWaitDialogue {
                         problem = error.reason
                     }
                     if problem == nil { writeLine("saved the token and the options") }
-                    enrollee.stored(problem: problem, at: SystemClock.boot(), into: &actions)
+                    withCoreContext(at: SystemClock.boot(), random: &random, into: &actions) {
+                        enrollee.stored(problem: problem, &$0)
+                    }
                 case .end(let end): return end
                 }
             }

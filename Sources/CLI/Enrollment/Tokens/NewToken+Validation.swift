@@ -1,5 +1,5 @@
+import Bootstrap
 import Configuration
-import Consensus
 import Daemon
 import MeshBase
 import MeshNode
@@ -72,7 +72,7 @@ extension NewToken {
         }
     }
 
-    private func policy(_ problems: inout [ConfigError]) -> GenesisPolicy? {
+    private func policy(_ problems: inout [ConfigError]) -> BootstrapPolicy? {
         func number(_ option: String, _ text: String?) -> Int? {
             guard let text else { return nil }
             if let value = Int(text) { return value }
@@ -85,15 +85,16 @@ extension NewToken {
         let serverCount = number("--servers", servers)
         let areNumbers = problems.count == before
         let mode = mode(&problems)
-        var takeoverRule = GenesisPolicy.Takeover.manual
+        var takeoverRule = BootstrapPolicy.Takeover.manual
         if takeover != "manual" {
-            if let minutes = Int(takeover), (1...GenesisPolicy.takeoverMaximum).contains(minutes) {
+            if let minutes = Int(takeover), (1...BootstrapPolicy.takeoverMaximum).contains(minutes)
+            {
                 takeoverRule = .minutes(minutes)
             } else {
                 problems.add(
                     "--takeover",
                     "this is neither manual nor a number of minutes up to "
-                        + "\(GenesisPolicy.takeoverMaximum)",
+                        + "\(BootstrapPolicy.takeoverMaximum)",
                     fix: "use manual, or a number such as 30")
             }
         }
@@ -110,7 +111,7 @@ extension NewToken {
             }
             return nil
         }
-        let policy = GenesisPolicy(
+        let policy = BootstrapPolicy(
             mode: mode, voterLimit: limit, diskLosses: losses, servers: serverCount,
             takeover: takeoverRule)
         if takeoverRule != .manual, policy.problems.isEmpty, policy.quorum >= policy.voterLimit {
@@ -133,7 +134,7 @@ extension NewToken {
         return policy
     }
 
-    private func mode(_ problems: inout [ConfigError]) -> GenesisPolicy.Mode {
+    private func mode(_ problems: inout [ConfigError]) -> BootstrapPolicy.Mode {
         guard let genesis, genesis != "count" else { return .count }
         if genesis.hasPrefix("designated:") {
             let digits = genesis.dropFirst("designated:".count)

@@ -114,10 +114,10 @@ package struct Visit: Sendable {
         if let finding = findings?.first(where: { $0.has(.notJoined) }) {
             return mesh.unreachable(finding.text)
         }
-        if trust.status == .member, let stranger = trust.pending.first {
+        if trust.status == .member, let nonMember = trust.pending.first {
             return mesh.unreachable(
                 "only a machine that is not a member responds; if `edgevpn-swift status --json` on a "
-                    + "reinstalled hub shows this ID, run `edgevpn-swift admit \(stranger.id) "
+                    + "reinstalled hub shows this ID, run `edgevpn-swift admit \(nonMember.id) "
                     + "--mesh \(mesh.name)`")
         }
         guard stages.contains(.ignored) || trust.status != .member else {

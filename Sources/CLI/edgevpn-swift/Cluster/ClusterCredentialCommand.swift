@@ -1,7 +1,7 @@
 import ArgumentParser
 import ClusterHost
-import LinuxIO
 import HTTPAPI
+import LinuxIO
 import MeshBase
 import NodeClient
 import Operations

@@ -1,11 +1,11 @@
-import NodeClient
 import ArgumentParser
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import Daemon
 import Glibc
 import MeshNode
 import NetAddress
+import NodeClient
 import Operations
 import ProcessSupport
 import Storage

@@ -1,5 +1,6 @@
+import ClusterControl
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -65,8 +66,8 @@ package struct BackupMonitor: Service {
 extension RunningNode {
     func readyCluster() async -> ClusterIdentity? {
         await runtime.read { node in
-            node.cluster.founding.readyCAHash.map {
-                ClusterIdentity(generation: node.cluster.founding.generation, caHash: $0)
+            node.cluster.bootstrapping.readyCAHash.map {
+                ClusterIdentity(generation: node.cluster.bootstrapping.generation, caHash: $0)
             }
         }
     }

@@ -12,7 +12,7 @@ package struct ShowDuties: NodeOperation {
 
     package func perform(on node: RunningNode) async -> DutiesModel {
         let now = SystemClock.boot()
-        return await node.runtime.read { DutiesModel($0.dutyReport(at: now)) }
+        return await node.runtime.read { DutiesModel($0.appointmentReport(at: now)) }
     }
 }
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -93,7 +93,7 @@ extension RunningNode {
         model.certificateExpiryUnixSeconds =
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
-        let notes = await runtime.upkeepFindings().map(Finding.init)
+        let notes = await runtime.maintenanceFindings().map(Finding.init)
         let findings =
             await firewallFindings(status).map(Finding.init) + (model.findings ?? []) + notes
         model.findings = findings.isEmpty ? nil : findings
@@ -105,23 +105,23 @@ extension RunningNode {
 extension ClusterModel {
     /// - Parameter status: has findings only if it comes from `statusWithFindings()`.
     package init(_ status: NodeStatus) {
-        let founding = status.founding
+        let bootstrapping = status.bootstrapping
         let cluster = status.cluster
-        let hasPolicy = founding.quorum > 0
+        let hasPolicy = bootstrapping.quorum > 0
         phase = cluster.phase
         servers = status.servers?.voting
         serversResponding = status.servers?.responding
-        generation = hasPolicy ? Int(founding.generation) : nil
-        founder = founding.owner.map { "\($0)" }
+        generation = hasPolicy ? Int(bootstrapping.generation) : nil
+        founder = bootstrapping.owner.map { "\($0)" }
         role =
             switch cluster.role {
             case .server: "server"
             case .agent: "agent"
             case nil: phase == .none ? "none" : nil
             }
-        voters = hasPolicy ? founding.votersSeen.sorted().map { "\($0)" } : nil
-        quorum = hasPolicy ? founding.quorum : nil
-        reason = founding.alarm ?? ClusterModel.reason(cluster)
+        voters = hasPolicy ? bootstrapping.votersSeen.sorted().map { "\($0)" } : nil
+        quorum = hasPolicy ? bootstrapping.quorum : nil
+        reason = bootstrapping.alarm ?? ClusterModel.reason(cluster)
         members = cluster.members.map { $0.node.map { "\($0)" } ?? $0.name }.sorted()
         agents = cluster.agents.map { "\($0.node)" }.sorted()
         if !status.leaseVoters.isEmpty {

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -44,7 +44,7 @@ package struct DutiesModel: Codable, Hashable, Sendable {
     /// Whether this machine is a server whose datastore works. Nodes before 0.6.0 omit it.
     package var isServing: Bool?
 
-    package init(_ report: DutyReport) {
+    package init(_ report: AppointmentReport) {
         datastore = report.datastore
         generation = report.generation
         caHash = report.cluster.caHash?.description
@@ -65,23 +65,23 @@ package struct DutiesModel: Codable, Hashable, Sendable {
     }
 
     /// - Parameter status: the same node's, which has the bootstrap policy and generation.
-    package func report(with status: ClusterStatusModel) -> DutyReport {
+    package func report(with status: ClusterStatusModel) -> AppointmentReport {
         let known = (clusters ?? []).map(\.value)
         let own = KnownCluster(
             id: BootstrapID(
                 generation: UInt32(clamping: status.cluster.generation ?? 1), founder: nil),
             founder: nil, caHash: caHash.flatMap { Bytes32(hex: $0) })
-        var report = DutyReport(datastore: datastore, cluster: known.first ?? own)
+        var report = AppointmentReport(datastore: datastore, cluster: known.first ?? own)
         report.rivals = Array(known.dropFirst())
         report.hasQuorum = hasQuorum ?? true
         report.isServing = isServing ?? true
         report.needsSupersession = needsSupersession ?? false
-        let order = try? FoundingOrder(
+        let order = try? BootstrapOrder(
             decoding: supersessionBase64.flatMap([UInt8].init(base64:)) ?? [])
         if case .supersession(let statement) = order { report.supersession = statement }
         report.policyHash = status.policyHash.flatMap { Bytes32(hex: $0) }
         report.generation = generation
-        report.facts = GenesisFacts(certified: [UInt8](base64: factsBase64) ?? [])
+        report.facts = BootstrapFacts(certified: [UInt8](base64: factsBase64) ?? [])
         report.unendorsedHash = unendorsedHash.flatMap { Bytes32(hex: $0) }
         report.voters = voters.compactMap(parseID)
         report.hasLeaseQuorum = hasLeaseQuorum

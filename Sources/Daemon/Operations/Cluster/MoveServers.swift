@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import LinuxIO
 import MeshNode

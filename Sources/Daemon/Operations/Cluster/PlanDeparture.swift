@@ -1,5 +1,4 @@
 import AdminLog
-import ClusterPlan
 import HTTPAPI
 import LinuxIO
 import MeshBase
@@ -53,7 +52,7 @@ package struct PlanDeparture: NodeOperation, Codable {
         }
         if status.leaseVoters.contains(id) {
             lines.append(
-                node.dutyReport(at: status.takenAt).hasLeaseQuorum
+                node.appointmentReport(at: status.takenAt).hasLeaseQuorum
                     ? "lease vote: passes to the remaining servers"
                     : "lease vote: most voters are offline, so run `edgevpn-swift cluster appoint` afterward"
             )

@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import LinuxIO
 import MeshBase

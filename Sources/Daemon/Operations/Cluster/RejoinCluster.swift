@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 
 /// Starts to replace this machine's datastore data with a copy from the other servers, or cancels

@@ -1,5 +1,6 @@
-import Consensus
+import Bootstrap
 import HTTPAPI
+import Leases
 import LinuxIO
 import MeshBase
 import MeshNode

@@ -1,4 +1,5 @@
-import ClusterPlan
+import ClusterControl
+import ClusterModel
 import HTTPAPI
 import MeshNode
 import Runtime

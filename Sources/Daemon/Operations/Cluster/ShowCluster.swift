@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -41,8 +41,10 @@ package struct ClusterStatusModel: Codable, Hashable, Sendable {
     package init(_ status: NodeStatus, cluster: ClusterModel) {
         self.cluster = cluster
         policy = status.policy.map(describe)
-        certificates = [status.founding.claimCertificate, status.founding.readyCertificate]
-            .compactMap { $0 }.map(DecisionModel.init)
+        certificates = [
+            status.bootstrapping.claimCertificate, status.bootstrapping.readyCertificate,
+        ]
+        .compactMap { $0 }.map(DecisionModel.init)
         hostnames = Dictionary(status.names.map { ("\($0.key)", $0.value) }) { first, _ in first }
         let addresses = status.cluster.members.compactMap(\.ipv4)
         if !addresses.isEmpty { endpoints = addresses.map { "https://\($0):2379" } }
@@ -96,7 +98,7 @@ package struct ExplanationModel: Codable, Hashable, Sendable {
     }
 }
 
-private func describe(_ policy: GenesisPolicy) -> String {
+private func describe(_ policy: BootstrapPolicy) -> String {
     let mode =
         switch policy.mode {
         case .count: "count"

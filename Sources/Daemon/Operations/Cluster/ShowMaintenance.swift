@@ -1,4 +1,5 @@
-import ClusterPlan
+import ClusterControl
+import ClusterModel
 import HTTPAPI
 import LinuxIO
 import MeshBase
@@ -52,7 +53,7 @@ extension NodeRuntime {
             machines: maintenanceReports.map {
                 MachineUpkeepModel($0.report, hostname: $0.name, at: now)
             },
-            findings: upkeepFindings().map(UpkeepFinding.init))
+            findings: maintenanceFindings().map(UpkeepFinding.init))
     }
 
     /// Returns the online server that has the newest snapshot; `nil` if this machine has it.
@@ -68,7 +69,7 @@ extension NodeRuntime {
         return server
     }
 
-    func upkeepFindings() -> [Diagnostic] {
+    func maintenanceFindings() -> [Diagnostic] {
         let reports = maintenanceReports
         let restarts = clusterFacts(CertificateRenewal.key)
         var findings: [Diagnostic] = []

@@ -2,9 +2,9 @@ import ClusterHost
 import Configuration
 import HTTPAPI
 import HostNetwork
+import LinuxIO
 import MeshBase
 import MeshNode
-import LinuxIO
 import Runtime
 
 // A diagnosis takes four steps:
@@ -38,7 +38,7 @@ extension RunningNode {
         details.uptime = await runtime.read { $0.uptime(at: status.takenAt) }
         details.transport = status.transport
         details.clock = SystemClock.wall()
-        details.warnings += await firewallFindings(status) + runtime.upkeepFindings()
+        details.warnings += await firewallFindings(status) + runtime.maintenanceFindings()
         details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
         if isProbing {
             details.warnings += await datastoreFindings(status) + runtime.volatileStateFindings
@@ -103,7 +103,7 @@ extension RunningNode {
     private func backupFindings(_ status: NodeStatus) async -> [Diagnostic] {
         let options = runtime.options
         let isKeeper = options.keptBackups > 0
-        guard status.founding.phase == .ready else {
+        guard status.bootstrapping.phase == .ready else {
             let text = "this machine keeps backups, but the mesh has no cluster yet"
             return isKeeper ? [Diagnostic(.backupPending, .waiting, text)] : []
         }

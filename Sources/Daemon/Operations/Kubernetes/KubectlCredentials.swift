@@ -1,6 +1,6 @@
 import AccessPolicy
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import LinuxIO
 import MeshBase

@@ -1,5 +1,6 @@
+import ClusterControl
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import MeshNode
 import Runtime

@@ -1,5 +1,5 @@
 import ClusterHost
-import ClusterPlan
+import ClusterModel
 import HTTPAPI
 import Logging
 import MeshBase

@@ -1,5 +1,4 @@
 import AdminLog
-import ClusterPlan
 import HTTPAPI
 import Ledger
 import LinuxIO

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Finds the data that a rebuild replaced although its backup was older.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// A Secret, a ConfigMap, or the metadata of any other object.

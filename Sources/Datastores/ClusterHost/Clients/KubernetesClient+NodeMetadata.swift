@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import FoundationEssentials
 
 /// Keeps each deleted Node's ``NodeMetadata`` in one ConfigMap, under the Node's name.

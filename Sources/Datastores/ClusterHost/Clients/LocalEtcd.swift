@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Dispatch
 import FoundationEssentials
 import NetAddress

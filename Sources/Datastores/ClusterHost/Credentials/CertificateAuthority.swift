@@ -1,5 +1,5 @@
 import COpenSSL
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import NetAddress
 

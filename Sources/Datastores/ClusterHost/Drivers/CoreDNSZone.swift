@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import NetAddress
 
 /// Makes CoreDNS forward the mesh's zone to the servers. On a host with systemd-resolved, the kubelet

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import MeshBase
 import NetAddress
@@ -58,9 +58,9 @@ protocol DatastoreStorage: AnyObject {
     /// Prepares a new single-server cluster without starting it.
     ///
     /// - Parameter identity: the identity of this machine, the founder.
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure)
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure)
     /// Replaces whatever an earlier attempt has left with the data and the secrets of a backup, as a
-    /// single-server cluster. ``prepareFounding(_:_:)`` follows.
+    /// single-server cluster. ``prepareBootstrap(_:_:)`` follows.
     func load(_ seed: BackupSeed, _ record: HostRecord) throws(HostFailure)
     /// The same with the data that ``takeover`` has moved.
     func loadAdoptedData(_ record: HostRecord) throws(HostFailure)

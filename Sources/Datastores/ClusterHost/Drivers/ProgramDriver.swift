@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Configuration
 import LinuxIO
 import MeshBase
@@ -69,7 +69,7 @@ package final class ProgramDriver: TokenDriver {
         Array(try answer("authority", record).utf8)
     }
 
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try makeDirectory(directory)
         try answer("found", record)
     }

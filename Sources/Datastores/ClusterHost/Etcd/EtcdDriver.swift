@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import LinuxIO
 import MeshBase
@@ -74,7 +74,7 @@ final class EtcdDriver: DatastoreDriver {
     }
 
     /// ``createCA(_:)`` has written everything.
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) {}
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) {}
 
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8] {
         try hostKey().request(for: identity)
@@ -139,7 +139,7 @@ final class EtcdDriver: DatastoreDriver {
             authorityFile: paths.caCertificate, certificateFile: paths.certificate,
             keyFile: paths.key,
             initialCluster: peers ?? InitialCluster(name: record.name, address: record.address),
-            isNewCluster: record.phase == .founding,
+            isNewCluster: record.phase == .bootstrapping,
             clusterToken: "\(settings.clusterToken)-g\(record.cluster.generation)")
         try writeFile(paths.configuration, Array(configuration.text.utf8))
     }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import NetAddress
 
 /// What ``EtcdRestore`` needs to know about an etcd that runs as its own process.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// `state-dir/cluster/history`, as `key=value` lines. It moves aside with the data that it describes.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The key in etcd that names its history, so that every member learns it with the data, whichever

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import MeshBase
 import NetAddress
@@ -36,7 +36,7 @@ extension DatastoreHost {
     }
 
     private func resume(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
-        guard record.phase != .founding else {
+        guard record.phase != .bootstrapping else {
             throw HostFailure("the bootstrap of this datastore is not certified")
         }
         if record.phase == .server, driver.removal(record) != nil {

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Begins a cluster with existing data: from a backup, or from a K3s that no node managed.
@@ -6,7 +6,7 @@ extension DatastoreHost {
     var seed: BackupSeed { BackupSeed(beside: paths.directory) }
 
     /// Puts the data in place, unless an earlier attempt has finished that.
-    func loadData(from source: FoundingSource, _ record: inout HostRecord) throws(HostFailure) {
+    func loadData(from source: BootstrapSource, _ record: inout HostRecord) throws(HostFailure) {
         let marker = paths.directory + "/data-loaded"
         guard source != .empty, !fileExists(marker) || isMigrationPending(source) else { return }
         removeFile(marker)
@@ -27,13 +27,13 @@ extension DatastoreHost {
         try writeFile(marker, [])
     }
 
-    func isMigrationPending(_ source: FoundingSource) -> Bool {
+    func isMigrationPending(_ source: BootstrapSource) -> Bool {
         source == .existing && driver.takeover?.hasUnmigratedData == true
     }
 
     /// Deletes the Nodes that the data lists, so that their pods run elsewhere at once and their
     /// server slots are free. The agents of an adopted cluster keep theirs.
-    func removeFormerNodes(from source: FoundingSource, _ record: HostRecord) throws(HostFailure) {
+    func removeFormerNodes(from source: BootstrapSource, _ record: HostRecord) throws(HostFailure) {
         guard source != .empty, let api = driver.kubernetes(.server) else { return }
         try api.releaseReservation()
         let former = try driver.nodes(record).filter {

@@ -1,5 +1,5 @@
 import CProcess
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Glibc
 import MeshBase
@@ -24,7 +24,7 @@ extension DatastoreHost {
         }
         let record = try loadRecord()
         switch record.phase {
-        case .founding: return .founding(record.cluster)
+        case .bootstrapping: return .bootstrapping(record.cluster)
         case .server:
             if holdsData, let hash = try? computeCAHash(record), hash != record.cluster.caHash {
                 return .foreign(caHash: hash)
@@ -45,7 +45,7 @@ extension DatastoreHost {
 
     /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
     func found(
-        _ identity: HostIdentity, generation: UInt32, from source: FoundingSource,
+        _ identity: HostIdentity, generation: UInt32, from source: BootstrapSource,
         deadline: BootInstant
     )
         throws(HostFailure)
@@ -55,12 +55,12 @@ extension DatastoreHost {
         {
             throw HostFailure(problem)
         }
-        var record = try foundingRecord(identity, generation: generation)
+        var record = try bootstrapRecord(identity, generation: generation)
         guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
         if !service.isRunning {
             try hooks.before(.server, isFounder: true)
             try loadData(from: source, &record)
-            try driver.prepareFounding(record, identity)
+            try driver.prepareBootstrap(record, identity)
             // Keep the hash from an earlier attempt, which may already have been proposed.
             if record.settings == nil {
                 record.settings = try driver.settingsHash()
@@ -84,18 +84,18 @@ extension DatastoreHost {
         // The servers of an earlier generation must not take this etcd for their own.
         _ = try? shareHistory(.original, record)
         isExpectedToRun = true
-        report(.founded(cluster, facts: GenesisFacts(settings: record.settings)))
+        report(.founded(cluster, facts: BootstrapFacts(settings: record.settings)))
     }
 
     /// Returns the record of an earlier attempt, or creates one. The CA hash is zero until the CA
     /// exists.
-    private func foundingRecord(_ identity: HostIdentity, generation: UInt32)
+    private func bootstrapRecord(_ identity: HostIdentity, generation: UInt32)
         throws(HostFailure) -> HostRecord
     {
         try makeDirectory(paths.directory)
         if fileExists(paths.record) {
             let record = try loadRecord()
-            guard record.phase == .founding, record.cluster.generation == generation,
+            guard record.phase == .bootstrapping, record.cluster.generation == generation,
                 record.address == identity.ipv4, record.node == identity.node
             else { throw HostFailure("this machine has data from another datastore") }
             return record
@@ -104,7 +104,7 @@ extension DatastoreHost {
             throw HostFailure("found \(driver.name) data, but its cluster record is missing")
         }
         var record = HostRecord(
-            phase: .founding, cluster: ClusterIdentity(generation: generation, caHash: .zero),
+            phase: .bootstrapping, cluster: ClusterIdentity(generation: generation, caHash: .zero),
             identity: identity, endpoints: [identity.ipv4])
         record.cluster.caHash = try driver.createCA(record) ?? .zero
         try store(record)

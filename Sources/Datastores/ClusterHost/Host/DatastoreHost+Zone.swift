@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 extension DatastoreHost {
     /// Labels this machine's Node with its site.

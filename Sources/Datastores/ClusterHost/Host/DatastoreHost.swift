@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Glibc
 import LinuxIO
 import MeshBase
@@ -7,7 +7,7 @@ import NetAddress
 /// Runs a datastore through its ``DatastoreDriver``, as a service of the machine's init system or as
 /// a supervised child. Runs on the executor's thread.
 ///
-/// The record on disk is written ahead of each process change: `founding` before the first start,
+/// The record on disk is written ahead of each process change: `bootstrapping` before the first start,
 /// and `server` before the release. A daemon that is killed at any point can therefore recover its
 /// state.
 final class DatastoreHost {
@@ -91,7 +91,7 @@ final class DatastoreHost {
                     try found(identity, generation: generation, from: source, deadline: deadline)
                 } catch {
                     service.stop()
-                    report(.foundingFailed(generation: generation, reason: error.cause))
+                    report(.bootstrapFailed(generation: generation, reason: error.cause))
                 }
             case .extendDeadline(let deadline): service.extend(to: deadline)
             case .release(let cluster): release(cluster)

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Reports what a slow start is waiting for, in the log and in `cluster status`.

@@ -1,5 +1,5 @@
-import MeshBase
 import Glibc
+import MeshBase
 
 /// The files that make K3s' OpenRC services run through the start gate:
 ///

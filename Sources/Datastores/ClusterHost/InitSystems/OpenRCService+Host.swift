@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 extension OpenRCService {
     /// The gate script stays, because a running supervise-daemon uses it to restart K3s.

@@ -1,5 +1,5 @@
 import CProcess
-import ClusterPlan
+import ClusterModel
 import Glibc
 import LinuxIO
 import MeshBase

@@ -1,5 +1,5 @@
 import CProcess
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import MeshBase
 
@@ -75,7 +75,7 @@ package enum UnitGate {
         let hasPermit = StartPermit(directory: directory).isValid
         switch record.phase {
         case .agent: return .refused("this machine is an agent")
-        case .founding:
+        case .bootstrapping:
             // Without a permit, READY may have been certified for another machine by now.
             return hasPermit
                 ? .allowed(

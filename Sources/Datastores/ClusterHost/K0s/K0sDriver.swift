@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Configuration
 import Cryptography
 import LinuxIO
@@ -108,7 +108,7 @@ final class K0sDriver: TokenDriver {
         try readFile(authorityFile)
     }
 
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try configure(record, servers: [])
     }
 
@@ -152,7 +152,7 @@ final class K0sDriver: TokenDriver {
             + ["--node-ip=\(record.address)", "--hostname-override=\(record.name)"]
         words.append(kubeletFlag + kubelet.joined(separator: " "))
         switch record.phase {
-        case .founding: break
+        case .bootstrapping: break
         case .joining: words += ["--token-file", tokenFile]
         case .agent: if fileExists(tokenFile) { words += ["--token-file", tokenFile] }
         case .server:

@@ -1,5 +1,5 @@
+import ClusterModel
 import MeshBase
-import ClusterPlan
 
 /// Extra arguments and environment variables for k0s, from the operator or from a cloud-config:
 ///

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 /// Keeps an agent from exiting on the server-only keys in the operator's files.
 struct K3sAgentSettings {

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 /// The node overrides these with the mesh's values, so they would have no effect in config.yaml.
 private let addressFlags: Set<String> = ["node-ip", "advertise-address", "flannel-iface"]

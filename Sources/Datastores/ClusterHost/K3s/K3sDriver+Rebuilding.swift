@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 extension K3sDriver {

@@ -1,6 +1,6 @@
-import LinuxIO
-import ClusterPlan
+import ClusterModel
 import Cryptography
+import LinuxIO
 import MeshBase
 import NetAddress
 
@@ -146,7 +146,7 @@ final class K3sDriver: TokenDriver {
     /// A founder uses the hash from K3s' token, because K3s versions hash a custom CA chain
     /// differently.
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 {
-        if record?.phase == .founding, let token = try? token(in: k3s.serverToken) {
+        if record?.phase == .bootstrapping, let token = try? token(in: k3s.serverToken) {
             return token.caHash
         }
         return K3sServerCA(authority).hash(record)
@@ -175,7 +175,7 @@ final class K3sDriver: TokenDriver {
     // MARK: - Configuration
 
     /// Creates the tokens and settings, or keeps those of an earlier attempt.
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try roleSettings.choose(record.role)
         let files = [secretFile, agentSecretFile, sharedSettings.file]
         if files.allSatisfy({ fileExists($0) }) { return }
@@ -273,8 +273,8 @@ final class K3sDriver: TokenDriver {
             role: record.role, identity: record.identity, interface: k3s.interface,
             tokenFile: isServer ? secretFile : agentSecretFile)
         dropIn.nodeName = takeover?.keptNodeName
-        dropIn.isFounding = record.phase == .founding
-        if !dropIn.isFounding {
+        dropIn.isBootstrapping = record.phase == .bootstrapping
+        if !dropIn.isBootstrapping {
             let others = servers.filter { $0 != record.address }
             let server = others.first { answers($0, port: K3sPlan.apiPort) } ?? others.first
             dropIn.server = K3sPlan.serverURL(server ?? record.address)
@@ -292,7 +292,7 @@ final class K3sDriver: TokenDriver {
             agentSettings.removeLateDropIn()
             serverToken.backdatePasswordFile()
             // An adopted server may have joined its cluster with this key.
-            if dropIn.isFounding, dropIn.nodeName != nil { dropIn.cancelledKeys = ["server"] }
+            if dropIn.isBootstrapping, dropIn.nodeName != nil { dropIn.cancelledKeys = ["server"] }
             dropIn.agentTokenFile = agentSecretFile
             dropIn.settings = try sharedSettings.lines()
             if let isOn = cluster.supervisorMetrics {
@@ -346,7 +346,7 @@ final class K3sDriver: TokenDriver {
     func checkReadiness(_ record: HostRecord) throws(HostFailure) {
         guard record.role == .server else { return }
         try control(.server).checkReadiness()
-        guard record.phase == .founding else { return }
+        guard record.phase == .bootstrapping else { return }
         // K3s before mid-2022 writes no agent token file (K3s pull request 5906).
         let written = [k3s.serverToken] + [k3s.agentToken].filter { fileExists($0) }
         for path in written { _ = try token(in: path) }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The secret part of a ``DatastoreGrant`` for K3s.

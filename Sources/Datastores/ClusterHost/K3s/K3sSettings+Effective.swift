@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import LinuxIO
 
 /// The configuration that K3s runs with: its service's variables, then its files, then its service's

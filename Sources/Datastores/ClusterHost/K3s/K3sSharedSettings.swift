@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The K3s settings that all servers share. Compares those certified with READY to those that the
@@ -43,7 +43,7 @@ struct K3sSharedSettings {
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
         let (earlier, later) = try k3s.operatorFiles()
         let config = K3sConfig(files: earlier + later)
-        let lines = K3sPlan.foundingSettings(in: config, routesPods: routesPods)
+        let lines = K3sPlan.bootstrapSettings(in: config, routesPods: routesPods)
         guard K3sPlan.settings(granted: Self.text(of: lines)) != nil else {
             throw HostFailure(
                 "the settings in \(k3s.configDirectory) that all servers share must be printable "
@@ -66,7 +66,7 @@ struct K3sSharedSettings {
                 "\(file) does not match the cluster's certified settings; copy the file from "
                     + "another server")
         }
-        try checkOperatorFiles(verifies: record.phase == .server || record.phase == .founding)
+        try checkOperatorFiles(verifies: record.phase == .server || record.phase == .bootstrapping)
     }
 
     /// - Parameter verifies: whether a match ends the exemption of irregular keys.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import NetAddress
 
 /// Stops the pods that K3s left running on this machine, and removes their mounts and network.

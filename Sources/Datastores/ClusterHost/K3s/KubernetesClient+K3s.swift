@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import LinuxIO
 import NetAddress
 

@@ -1,6 +1,6 @@
-import MeshBase
 import Glibc
 import LinuxIO
+import MeshBase
 
 /// The settings of containerd that distributions' packages choose differently from kubeadm.
 package struct Containerd {

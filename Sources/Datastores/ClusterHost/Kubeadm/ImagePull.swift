@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Synchronization
 
 /// Pulls the control plane's images before a machine requests to join. A join has a time limit, and

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import NetAddress
 
@@ -98,7 +98,7 @@ final class KubeadmDriver: TokenDriver {
 
     // MARK: - Starting
 
-    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
+    func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try Containerd.installed?.prepare()
         try kubeadm.prepareInit(record)
     }
@@ -143,7 +143,7 @@ final class KubeadmDriver: TokenDriver {
 
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         guard !kubeadm.isFinished else { return }
-        if record.phase == .founding {
+        if record.phase == .bootstrapping {
             try kubeadm.runInit(record, api(.server), until: deadline)
         } else {
             try kubeadm.runJoin(record, api(.server), until: deadline)

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import LinuxIO
 
 /// The etcd that kubeadm runs as a static pod.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 /// Runs `kubeadm`. Secrets reach it only through files.
 package struct KubeadmProgram {

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import FoundationEssentials
 
 /// The database file of an etcd that is stopped. The layout is bbolt's (internal/common/page.go).

@@ -1,4 +1,3 @@
-import ClusterPlan
 import Glibc
 import LinuxIO
 

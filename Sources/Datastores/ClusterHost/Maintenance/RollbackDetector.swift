@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Synchronization
 
 /// Detects from the datastore's output that this machine's disk was rolled back.

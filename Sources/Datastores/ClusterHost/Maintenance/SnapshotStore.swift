@@ -1,6 +1,6 @@
-import LinuxIO
-import ClusterPlan
+import ClusterModel
 import Glibc
+import LinuxIO
 import Synchronization
 
 package struct StoredSnapshot: Codable, Hashable, Sendable {

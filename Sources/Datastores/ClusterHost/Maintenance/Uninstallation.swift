@@ -1,6 +1,6 @@
-import MeshBase
-import ClusterPlan
+import ClusterModel
 import Glibc
+import MeshBase
 
 /// Returns the names of the systemd units and OpenRC services that have a start gate.
 ///

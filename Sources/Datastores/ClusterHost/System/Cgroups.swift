@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The cgroup controllers without which K3s and the kubelet exit (K3s, pkg/cgroups/cgroups_linux.go).

@@ -1,7 +1,7 @@
-import LinuxIO
-import MeshBase
 import CProcess
 import Glibc
+import LinuxIO
+import MeshBase
 import NetAddress
 import Storage
 

@@ -1,7 +1,7 @@
 import AccessPolicy
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import DNS
 import MeshBase

@@ -1,6 +1,6 @@
 import AccessPolicy
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import NetAddress
 

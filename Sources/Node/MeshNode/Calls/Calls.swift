@@ -10,7 +10,7 @@ package struct IncomingCall: Hashable, Sendable {
 }
 
 package enum CallOutput: Hashable, Sendable {
-    /// Pass the response to ``Node/respond(to:with:at:into:)``.
+    /// Pass the response to ``Node/respond(to:with:_:)``.
     case serve(IncomingCall)
     case finished(id: UInt64, Result<[UInt8], CallFailure>)
 }

@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import MeshBase
 
 /// Drives the local datastore.
@@ -28,9 +29,9 @@ extension Cluster {
             context.emit(.frame(ControlFrame(kind: .cluster, body: message), to: node))
         case .publish(let key, let value):
             context.emit(.clusterFact(key: key, value: value))
-        case .foundingReady(let caHash, let facts):
+        case .bootstrapReady(let caHash, let facts):
             context.emit(.datastoreFounded(caHash: caHash, facts))
-        case .foundingFailed(let reason):
+        case .bootstrapFailed(let reason):
             context.emit(.datastoreFailed(reason))
         case .alarm(let text):
             context.log(.error, "alarm: \(text)")
@@ -55,16 +56,16 @@ extension Cluster {
     ///
     /// - Parameter addressPlan: the index of the mesh's address range; 0 for the token's.
     mutating func datastoreFounded(
-        caHash: Bytes32, _ facts: GenesisFacts, addressPlan: Int, _ context: inout StepContext
+        caHash: Bytes32, _ facts: BootstrapFacts, addressPlan: Int, _ context: inout StepContext
     ) {
         let settings = facts.settings
-        var facts = GenesisFacts(servers: wantedServers)
+        var facts = BootstrapFacts(servers: wantedServers)
         facts.closesPorts = true
-        if let appointment = founding.appointment {
-            facts = GenesisFacts(certified: appointment.facts)
+        if let appointment = bootstrapping.appointment {
+            facts = BootstrapFacts(certified: appointment.facts)
         }
         facts.settings = settings
         facts.addressPlan = addressPlan == 0 ? nil : addressPlan
-        stepFounding(.datastoreReady(caHash: caHash, facts: facts.encoded), &context)
+        stepBootstrap(.datastoreReady(caHash: caHash, facts: facts.encoded), &context)
     }
 }

@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import Membership
 import MeshBase
 import PathDiscovery
@@ -23,10 +23,10 @@ extension Cluster {
         for (machine, time) in rollCall.lastResponses {
             roster.machines[machine]?.evidenceAge = now - time
         }
-        if let alarm = founding.view.alarm {
+        if let alarm = bootstrapping.view.alarm {
             roster.detail = alarm
             roster.alarm = alarm
-            roster.machines[node]?.standing = ClusterJoinStatus(
+            roster.machines[node]?.joinStatus = ClusterJoinStatus(
                 preference: machines.settings.clusterRole, obstacle: .alarm)
         }
         return roster

@@ -1,6 +1,7 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import Leases
 import MeshBase
+import Voting
 
 /// Drives leases. The lease voters derive from the bootstrap result and the ready servers.
 extension Cluster {
@@ -33,38 +34,34 @@ extension Cluster {
     mutating func receiveLease(
         _ message: [UInt8], from peer: NodeID, _ context: inout StepContext
     ) {
-        var results: [LeaseAction] = []
-        leases.receive(
-            message, from: peer, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { leases.receive(message, from: peer, &$0) }
         apply(results, &context)
     }
 
     mutating func runLeaseTimers(_ context: inout StepContext) {
         guard context.isDue(leases.deadline) else { return }
-        var results: [LeaseAction] = []
-        leases.timeout(at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { leases.timeout(&$0) }
         apply(results, &context)
     }
 
     /// Makes the founder of a ready cluster the first voter, or the node that was appointed since.
     mutating func beginLeases(_ context: inout StepContext) {
-        guard founding.readyCAHash != nil, let founder = founding.owner else { return }
-        let later = founding.leaseAppointment.flatMap {
-            $0.generation >= founding.generation ? $0 : nil
+        guard bootstrapping.readyCAHash != nil, let founder = bootstrapping.owner else { return }
+        let later = bootstrapping.leaseAppointment.flatMap {
+            $0.generation >= bootstrapping.generation ? $0 : nil
         }
-        var results: [LeaseAction] = []
-        leases.founded(
-            generation: later?.generation ?? founding.generation, founder: later?.node ?? founder,
-            isAppointed: areLeasesAppointed,
-            isKept: later == nil && founding.keptFounder == founder, at: context.now.boot,
-            random: &context.random,
-            into: &results)
+        let results = context.run {
+            leases.founded(
+                generation: later?.generation ?? bootstrapping.generation,
+                founder: later?.node ?? founder, isAppointed: areLeasesAppointed,
+                isKept: later == nil && bootstrapping.keptFounder == founder, &$0)
+        }
         apply(results, &context)
     }
 
     private var areLeasesAppointed: Bool {
-        founding.appointment != nil
-            || founding.leaseAppointment?.generation ?? 0 >= founding.generation
+        bootstrapping.appointment != nil
+            || bootstrapping.leaseAppointment?.generation ?? 0 >= bootstrapping.generation
     }
 
     /// Proposes the datastore's servers as lease voters, since the cluster already depends on them.
@@ -86,10 +83,10 @@ extension Cluster {
         }
         var alive: Set<NodeID> = [node]
         for (node, member) in members where member.state == .alive { alive.insert(node) }
-        var results: [LeaseAction] = []
-        leases.voterCandidatesChanged(
-            candidates: candidates.sorted(), alive: alive, demoted: demoted, at: context.now.boot,
-            random: &context.random, into: &results)
+        let results = context.run {
+            leases.voterCandidatesChanged(
+                candidates: candidates.sorted(), alive: alive, demoted: demoted, &$0)
+        }
         apply(results, &context)
     }
 
@@ -100,12 +97,9 @@ extension Cluster {
         var results: [LeaseAction] = []
         defer { apply(results, &context) }
         guard isOver else {
-            return leases.campaign(
-                name, session: session, at: context.now.boot, random: &context.random,
-                into: &results)
+            return context.run(into: &results) { leases.campaign(name, session: session, &$0) }
         }
-        leases.release(
-            name, session: session, at: context.now.boot, random: &context.random, into: &results)
+        context.run(into: &results) { leases.release(name, session: session, &$0) }
         return LeaseStatus(phase: .unavailable, cause: .released)
     }
 }

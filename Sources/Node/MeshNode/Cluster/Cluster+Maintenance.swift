@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import Ledger
 import Membership
 import MeshBase
@@ -188,7 +189,7 @@ extension Cluster {
         view.histories = others.mapValues(\.mark)
         view.hasOtherBranch =
             histories.facts[node].map { others.values.contains(where: $0.isOtherBranch) } ?? false
-        if let choice = founding.supersession, choice.successor == founding.bootstrapID {
+        if let choice = bootstrapping.supersession, choice.successor == bootstrapping.bootstrapID {
             view.isDiscarded = { [bootstrap, node, facts = histories.facts] history in
                 if choice.discards(history, of: bootstrap, on: node) { return true }
                 // Without starts, the data is known only by the restore that began it.

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Ledger
 import MeshBase
 
@@ -13,13 +13,13 @@ extension Cluster {
     private static let supersessionKey: String = appointmentPrefix + "cluster"
     static let objectionKey: String = "objection"
 
-    func publish(_ reset: FoundingReset, _ context: inout StepContext) {
+    func publish(_ reset: BootstrapReset, _ context: inout StepContext) {
         context.log(
             .warning,
             "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
         let key = "\(Cluster.resetPrefix)\(reset.generation)"
         context.emit(.clusterFact(key: key, value: reset.encoded))
-        context.emit(.foundingChosen)
+        context.emit(.bootstrapChosen)
     }
 
     func publish(_ choice: SplitBrainChoice, _ context: inout StepContext) {
@@ -29,7 +29,7 @@ extension Cluster {
         let key = "\(Cluster.choicePrefix)\(choice.generation)"
         context.emit(.clusterFact(key: key, value: choice.encoded))
         // A certificate that was rejected as conflicting may be valid now.
-        context.emit(.foundingChosen)
+        context.emit(.bootstrapChosen)
     }
 
     func publish(_ appointment: Appointment, _ context: inout StepContext) {
@@ -47,7 +47,7 @@ extension Cluster {
         let kind = appointment.duty.isFounder ? "founder" : "\(appointment.duty.rawValue)"
         context.emit(
             .clusterFact(key: Cluster.appointmentPrefix + kind, value: appointment.encoded))
-        context.emit(.foundingChosen)
+        context.emit(.bootstrapChosen)
     }
 
     mutating func publish(_ statement: Supersession, _ context: inout StepContext) {
@@ -57,7 +57,7 @@ extension Cluster {
         context.log(
             .notice,
             "the owner key chose the cluster of generation \(statement.successor.generation)")
-        context.emit(.foundingChosen)
+        context.emit(.bootstrapChosen)
     }
 
     func publish(_ objection: Objection?, _ context: inout StepContext) {
@@ -81,21 +81,22 @@ extension Cluster {
         entries.filter { entry in
             guard entry.owner == node else { return false }
             if Cluster.isOrder(entry) {
-                return (try? FoundingOrder(decoding: entry.value)).map(founding.isVoid) == true
+                return (try? BootstrapOrder(decoding: entry.value)).map(bootstrapping.isVoid)
+                    == true
             }
             return Cluster.isDecision(entry)
                 && (try? DecisionCertificate(decoding: entry.value).statement)
-                    .map(founding.isSuperseded) == true
+                    .map(bootstrapping.isSuperseded) == true
         }.map(\.key)
     }
 
     /// The nodes that have republished an order for a later generation, and so follow it.
     func followersOfLaterOrders(in entries: [LedgerEntry]) -> Set<NodeID> {
         let later = entries.filter { entry in
-            guard Cluster.isOrder(entry), let order = try? FoundingOrder(decoding: entry.value)
+            guard Cluster.isOrder(entry), let order = try? BootstrapOrder(decoding: entry.value)
             else { return false }
-            return order.begunBootstrap?.generation ?? 0 > founding.generation
-                && !founding.isVoid(order)
+            return order.begunBootstrap?.generation ?? 0 > bootstrapping.generation
+                && !bootstrapping.isVoid(order)
         }
         return Set(later.map(\.owner))
     }
@@ -109,9 +110,9 @@ extension Cluster {
         let isRecorded = entry.owner == node && !entry.key.hasPrefix(Cluster.appointmentPrefix)
         guard !entry.isTombstone, !isRecorded else { return }
         do throws(DecodingFailure) {
-            stepFounding(.order(try FoundingOrder(decoding: entry.value)), &context)
+            stepBootstrap(.order(try BootstrapOrder(decoding: entry.value)), &context)
         } catch {
-            context.drop("founding \(FoundingDropReason.malformed(error))")
+            context.drop("founding \(BootstrapDropReason.malformed(error))")
         }
     }
 
@@ -126,7 +127,7 @@ extension Cluster {
     ) {
         guard rules.isAwaitingOwner || rules.keptObjects != nil else { return }
         let owner = rules.isAwaitingOwner ? nil : rules.state.owner
-        stepFounding(.owner(owner, keeping: rules.keptObjects?.sorted() ?? []), &context)
+        stepBootstrap(.owner(owner, keeping: rules.keptObjects?.sorted() ?? []), &context)
         rereadOrders(in: entries, &context)
     }
 
@@ -135,14 +136,14 @@ extension Cluster {
     func appliedOrders(in entries: [LedgerEntry], owner: NodeID) -> [[UInt8]] {
         let orders = entries.filter(Cluster.isOrder)
         return orders.filter { $0.owner == node }.map(\.value)
-            + Set(orders.map(\.value)).filter { founding.isPastReset($0, signedBy: owner) }
+            + Set(orders.map(\.value)).filter { bootstrapping.isPastReset($0, signedBy: owner) }
     }
 
     /// Ends the objections of servers that are no longer members.
     mutating func dropObjections(besides members: [NodeID: Member], _ context: inout StepContext) {
-        for server in founding.objectingServers.keys.sorted()
+        for server in bootstrapping.objectingServers.keys.sorted()
         where server != node && members[server] == nil {
-            stepFounding(.objection(nil, from: server), &context)
+            stepBootstrap(.objection(nil, from: server), &context)
         }
     }
 }

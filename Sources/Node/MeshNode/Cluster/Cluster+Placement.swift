@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -9,14 +10,14 @@ import PathDiscovery
 /// Paths come and go with traffic and restarts, so a published value stays until a path contradicts it.
 extension Cluster {
     mutating func publishSite(
-        _ settings: NodeSettings, _ reachability: Reachability, _ membership: Members,
+        _ settings: NodeSettings, _ reachability: Reachability, _ peering: Peering,
         _ context: inout StepContext
     ) {
         let stored = coordinator.siteFact(of: node)
         guard
             settings.runsDatastore || settings.site != nil || settings.keptBackups > 0
                 || stored != nil,
-            !reachability.interfaces.isEmpty, !membership.isLeaving, hold == nil
+            !reachability.interfaces.isEmpty, !peering.isLeaving, hold == nil
         else { return }
         var fact = SiteFact(preference: settings.runsDatastore ? settings.clusterRole : .none)
         fact.name = settings.site
@@ -30,7 +31,7 @@ extension Cluster {
         let previous = stored.flatMap { $0.networks == fact.networks ? $0 : nil } ?? fact
         addPublicAddress(to: &fact, previous: previous, reachability)
         if settings.runsDatastore || settings.keptBackups > 0 {
-            addPaths(to: &fact, previous: previous, reachability, membership, at: context.now.boot)
+            addPaths(to: &fact, previous: previous, reachability, peering, at: context.now.boot)
         }
         guard fact != stored else { return }
         context.emit(.clusterFact(key: ClusterFactKey.site, value: fact.encoded))
@@ -58,11 +59,11 @@ extension Cluster {
 
     private func addPaths(
         to fact: inout SiteFact, previous: SiteFact, _ reachability: Reachability,
-        _ membership: Members, at now: BootInstant
+        _ peering: Peering, at now: BootInstant
     ) {
         let (paths, networks) = (reachability.paths, fact.networks)
         func path(to member: NodeID) -> PathSnapshot? {
-            membership.known[member]?.isPresent == true
+            peering.known[member]?.isPresent == true
                 ? paths.selectedSnapshot(of: member, at: now) : nil
         }
         func isOnLAN(_ member: NodeID) -> Bool {
@@ -72,10 +73,10 @@ extension Cluster {
             return address.isLinkLocal || networks.contains { $0.contains(address) }
         }
         var servers = coordinator.view.members.compactMap(\.node)
-        if servers.isEmpty, let founder = founding.owner { servers = [founder] }
+        if servers.isEmpty, let founder = bootstrapping.owner { servers = [founder] }
         // Without a public address, the subnet already identifies the site.
         if fact.publicAddress != nil {
-            let lowest = membership.connected.union(previous.lanPeers).sorted()
+            let lowest = peering.connected.union(previous.lanPeers).sorted()
                 .filter { coordinator.siteFact(of: $0) != nil && isOnLAN($0) }.prefix(1)
             fact.lanPeers = Set(servers.filter(isOnLAN) + lowest).sorted()
         }
@@ -92,7 +93,7 @@ extension Cluster {
             return
         }
         let relays = Set(previous.relays + paths.relays(at: now)).filter {
-            membership.known[$0]?.isPresent == true && paths.isRelay($0)
+            peering.known[$0]?.isPresent == true && paths.isRelay($0)
                 && path(to: $0)?.address.isRelayed != true
         }
         fact.relays = Array(relays.sorted().prefix(SiteFact.listLimit))

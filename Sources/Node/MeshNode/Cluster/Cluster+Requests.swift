@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import MeshBase
 
 /// An operator's manual intervention in the bootstrap.
@@ -9,21 +10,21 @@ package enum OperatorCommand: Hashable, Sendable {
     /// `cluster takeover`: abandon the current owner of the claim.
     case takeOver
     /// The result of `cluster restore`, `adopt`, `appoint`, `reset` or `keep`.
-    case order(FoundingOrder)
+    case order(BootstrapOrder)
 }
 
 /// Cluster requests from the API. A request that throws has changed nothing.
 extension Cluster {
     package mutating func execute(
         _ command: OperatorCommand, _ context: inout StepContext
-    ) throws(FoundingCommandError) {
-        let input: FoundingInput =
+    ) throws(BootstrapCommandError) {
+        let input: BootstrapInput =
             switch command {
             case .found: .operatorInit
             case .takeOver: .operatorTakeover
             case .order(let order): .operatorOrder(order)
             }
-        if let refusal = stepFounding(input, &context) { throw refusal }
+        if let refusal = stepBootstrap(input, &context) { throw refusal }
     }
 
     /// Starts leaving the datastore permanently. The node stays in the mesh.

@@ -1,17 +1,20 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import Cryptography
+import Leases
 import MeshBase
+import Voting
 
 /// The node component that bootstraps and runs the cluster.
 ///
 ///     frames, ledger entries, host reports, commands, timers
 ///          |
-///     Founding             elects the founder, once               Cluster+Founding
-///          |  FoundingSummary
+///     BootstrapElection    elects the founder, once               Cluster+Bootstrap
+///          |  BootstrapSummary
 ///     ClusterCoordinator   drives the local datastore             Cluster+Datastore
 ///          |  its servers
-///     LeaseManager           grants leases                          Cluster+Leases
+///     LeaseManager         grants leases                          Cluster+Leases
 ///          |
 ///     frames, ledger entries, host commands
 package struct Cluster: Sendable {
@@ -20,15 +23,15 @@ package struct Cluster: Sendable {
     let role: RolePreference
     /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.
     let wantedServers: Int?
-    package internal(set) var founding: Founding
+    package internal(set) var bootstrapping: BootstrapElection
     package internal(set) var coordinator: ClusterCoordinator
     var leases: LeaseManager
     /// Restores and upgrades; see Cluster+Maintenance.
     package internal(set) var maintenance: Maintenance = Maintenance()
-    /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
+    /// Records the steps of `bootstrapping` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.
-    var summary: FoundingSummary?
+    var summary: BootstrapSummary?
     var histories: PublishedHistories = PublishedHistories()
     var rollCall: RollCall = RollCall()
     /// How this node routes the Kubernetes API's virtual IP.
@@ -43,10 +46,10 @@ package struct Cluster: Sendable {
         kind = configuration.clusterKind
         role = configuration.clusterRole
         wantedServers = configuration.wantedServers
-        let signer: any FoundingSigner
+        let signer: any VoteSigner
         (signer, log) = NodeLog.signer(configuration)
-        founding = Founding(
-            configuration: FoundingConfiguration(configuration), restoring: restored.founding,
+        bootstrapping = BootstrapElection(
+            configuration: BootstrapConfiguration(configuration), restoring: restored.bootstrapping,
             at: now, signer: signer)
         coordinator = ClusterCoordinator(
             configuration: ClusterConfiguration(
@@ -62,7 +65,7 @@ package struct Cluster: Sendable {
 
     var deadline: BootInstant? {
         earlier(
-            earlier(holdsFounding ? nil : founding.deadline, leases.deadline),
+            earlier(holdsBootstrap ? nil : bootstrapping.deadline, leases.deadline),
             earlier(earlier(coordinator.deadline, rollCall.deadline), maintenanceDeadline))
     }
 

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Ledger
 import MeshBase
 

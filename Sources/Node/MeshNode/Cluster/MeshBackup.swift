@@ -1,5 +1,5 @@
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import Cryptography
 import Ledger
 import Membership
@@ -84,10 +84,9 @@ extension Node {
         // The ledger accepts a certificate only under the rules that the entries before it give.
         for bucket in MeshBackup.buckets {
             step()
-            var results: [LedgerAction] = []
-            records.ledger.merge(
-                backup.ledger.filter { $0.bucket == bucket }, at: context.now.boot,
-                random: &context.random, into: &results)
+            let results = context.run { step in
+                records.ledger.merge(backup.ledger.filter { $0.bucket == bucket }, &step)
+            }
             records.apply(results, &context)
         }
         return result

@@ -1,6 +1,7 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import Cryptography
 import Ledger
 import Membership
@@ -24,8 +25,8 @@ extension Node {
 
     /// Returns `nil` if no cluster is ready.
     package func backupManifest(at now: BootInstant) -> BackupManifest? {
-        guard let caHash = cluster.founding.readyCAHash else { return nil }
-        let duties = dutyReport(at: now)
+        guard let caHash = cluster.bootstrapping.readyCAHash else { return nil }
+        let duties = appointmentReport(at: now)
         return BackupManifest(
             datastore: settings.clusterKind.choice, generation: duties.generation, caHash: caHash,
             facts: duties.facts, hostname: settings.hostname,

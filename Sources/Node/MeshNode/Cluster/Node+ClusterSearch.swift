@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Kademlia
 import Ledger
 import Membership
@@ -14,10 +14,10 @@ extension Node {
     }
 
     var isSeekingCluster: Bool {
-        settings.runsDatastore && cluster.founding.dependsOnPriorCluster
+        settings.runsDatastore && cluster.bootstrapping.dependsOnPriorCluster
     }
 
-    private var knowsCluster: Bool { cluster.founding.readyCAHash != nil }
+    private var knowsCluster: Bool { cluster.bootstrapping.readyCAHash != nil }
 
     mutating func updateClusterSearch() {
         let role = beaconRole
@@ -33,9 +33,9 @@ extension Node {
         }
         if searchReach.hasBeacon, clusterSearch.evidence == nil { foundCluster(.beacon) }
         let result = clusterSearch.advance(searchReach, at: context.now.boot)
-        guard result != cluster.founding.priorCluster else { return }
-        cluster.stepFounding(.priorCluster(result), &context)
-        if result == .notFound { cluster.stepFounding(.timeout, &context) }
+        guard result != cluster.bootstrapping.priorCluster else { return }
+        cluster.stepBootstrap(.priorCluster(result), &context)
+        if result == .notFound { cluster.stepBootstrap(.timeout, &context) }
     }
 
     /// Records evidence that this node has obtained itself.
@@ -49,7 +49,7 @@ extension Node {
 
     /// Stops the candidates that have the original token, and meet this machine first.
     mutating func publishTokenEvidence() {
-        guard configuration.token.isFromCluster, cluster.founding.dependsOnPriorCluster,
+        guard configuration.token.isFromCluster, cluster.bootstrapping.dependsOnPriorCluster,
             !hasPublishedEvidence
         else { return }
         context.emit(
@@ -86,10 +86,10 @@ extension Node {
     }
 
     var searchReach: ClusterSearch.Reach {
-        let needsPeers = (cluster.founding.policy?.quorum ?? 1) > 1
+        let needsPeers = (cluster.bootstrapping.policy?.quorum ?? 1) > 1
         return ClusterSearch.Reach(
             hasAddress: reachability.interfaces.contains(where: \.hasRoutableAddress),
-            hasPeer: needsPeers && !membership.connected.isEmpty,
+            hasPeer: needsPeers && !peering.connected.isEmpty,
             extendsBeyondLAN: reachability.dht != nil || !reachability.configured.peers.isEmpty,
             hasDHT: beaconRole == .reader && reachability.dht?.agent.node.isOnline == true,
             hasBeacon: reachability.dht?.agent.hasFoundBeacon == true)

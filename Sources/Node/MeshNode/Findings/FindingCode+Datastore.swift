@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterControl
 import MeshBase
 
 /// The findings about this machine's part in the cluster, Services and backups.

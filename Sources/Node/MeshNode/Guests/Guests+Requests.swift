@@ -57,14 +57,14 @@ extension Guests {
     /// Checks that this member may add the guest.
     func validate(
         _ name: String, _ key: StaticPublicKey, allowsExit: Bool, _ machines: MachineDirectory,
-        _ membership: Members
+        _ peering: Peering
     ) throws(GuestProblem) {
         guard MachineRecord.isValidHostname(name) else { throw .name(name) }
         let names = Set(
             machines.hostnames.values.map { $0.lowercased() } + [Cluster.controlPlaneName])
         guard !names.contains(name), !book.guests.values.contains(where: { $0.name == name })
         else { throw .taken(name) }
-        guard !membership.isMemberKey(key),
+        guard !peering.isMemberKey(key),
             book.guests[key] == nil, !book.isRemoved(key)
         else { throw .key }
         guard !allowsExit || machines.ownFacts.offeredExit != nil else { throw .noExit }
@@ -74,15 +74,15 @@ extension Guests {
     }
 
     /// Returns all guests, sorted by name.
-    func status(at now: BootInstant, _ membership: Members, _ records: Records) -> [GuestStatus] {
+    func status(at now: BootInstant, _ peering: Peering, _ records: Records) -> [GuestStatus] {
         let names = records.guestNames(
-            book, besides: records.hostnames(among: membership.known.all))
+            book, besides: records.hostnames(among: peering.known.all))
         return book.guests.values.map { guest in
             var status = GuestStatus(
                 guest: guest, name: names[guest.key] ?? guest.name,
                 addresses: addresses[guest.key] ?? [], server: server(of: guest.key))
             if status.server == node, let tunnel = tunnels[guest.key] {
-                let handshake = membership.tunnels.status(of: guest.key)?.lastHandshake
+                let handshake = peering.tunnels.status(of: guest.key)?.lastHandshake
                 let traffic = tunnel.traffic
                 status.sinceHandshake = handshake.map { now - $0 }
                 status.endpoint = tunnel.endpoint

@@ -13,13 +13,13 @@ extension Node {
         records.removalsBeforeRevocation = []
         let table = GuestTable(
             records.ledger.entries(bucket: GuestEntry.bucket), knownRemovals: knownRemovals,
-            meshID: records.token.meshID, isMemberKey: membership.isMemberKey)
+            meshID: records.token.meshID, isMemberKey: peering.isMemberKey)
         guard table != guests.book else { return }
         let changes = guests.update(table)
-        for key in changes.ended { membership.disconnectGuest(key, &context) }
+        for key in changes.ended { peering.disconnectGuest(key, &context) }
         // Guests that moved to another member may come back.
         for key in changes.added + changes.ended where table.guests[key] != nil {
-            membership.acceptGuest(key)
+            peering.acceptGuest(key)
         }
         guests.updateAddresses(machines)
     }
@@ -37,7 +37,7 @@ extension Node {
         guard guests.tunnels[key] != nil, !address.isVirtual,
             !reachability.paths.isRoutedThroughMesh(address)
         else { return }
-        membership.tunnels.endpointMoved(key, to: address)
+        peering.tunnels.endpointMoved(key, to: address)
         guests.tunnelChanged(.endpointChanged(key, address), &context)
     }
 }
@@ -64,7 +64,7 @@ extension Guests {
     }
 }
 
-extension Members {
+extension Peering {
     func isMemberKey(_ key: StaticPublicKey) -> Bool {
         keys.holder(of: key) != nil || key == tunnels.publicKey
     }
@@ -86,8 +86,7 @@ extension Members {
     /// Starts a handshake with a guest whose session expired while packets are queued for it.
     mutating func connectGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
         guard keys.holder(of: key) == nil, tunnels.contains(peer: key) else { return }
-        var results: [TunnelAction] = []
-        tunnels.connect(key, at: context.now, random: &context.random, into: &results)
+        let results = context.run { tunnels.connect(key, &$0) }
         apply(results, &context)
     }
 }

@@ -19,7 +19,7 @@ extension Node {
             if supersededBy != nil {
                 // No leave message is sent, because members would attribute it to the clone.
                 reachability.announceConcession(to: members.keys.sorted(), &context)
-                membership.dropAllSessions()
+                peering.dropAllSessions()
             } else if case .memberCopyConceded(let member, let addresses) = event {
                 reconnect(to: member, at: addresses)
             }
@@ -29,7 +29,7 @@ extension Node {
             cluster.endHold(&context)
         }
         if reachability.paths.seniority.connectedSince == nil, identityCheck.phase == .passed,
-            !membership.connected.isEmpty
+            !peering.connected.isEmpty
         {
             reachability.paths.seniority.knowsMembers = true
             reachability.paths.seniority.connectedSince = now
@@ -41,7 +41,7 @@ extension Node {
         guard let certificate = members[member]?.certificate else { return }
         reachability.forget(member, &context)
         reachability.acceptMessages(of: certificate)
-        membership.resetTunnel(with: member, &context)
+        peering.resetTunnel(with: member, &context)
         reachability.search(for: member, at: addresses, isForced: true, &context)
     }
 }
@@ -77,9 +77,7 @@ extension Reachability {
     fileprivate mutating func announceConcession(
         to members: [NodeID], _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.announceConcession(
-            to: members, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.announceConcession(to: members, &$0) }
         apply(results, &context)
     }
 }

@@ -6,8 +6,7 @@ extension Node {
     package mutating func resumeFromSnapshot(entropy: Bytes32) {
         stir(entropy)
         context.log(.notice, "the virtual machine resumed from a snapshot; replacing all sessions")
-        var results: [TunnelAction] = []
-        membership.tunnels.discardSessions(at: context.now, random: &context.random, into: &results)
-        membership.apply(results, &context)
+        let results = context.run { peering.tunnels.discardSessions(&$0) }
+        peering.apply(results, &context)
     }
 }

@@ -15,7 +15,7 @@ package struct ControlFrame: Hashable, Sendable {
     /// To add a kind, give it a number and a name here, and a receiver in Node+Events.
     package enum Kind: UInt8, Sendable, CaseIterable {
         case ledger = 0
-        case founding = 1
+        case bootstrapping = 1
         case cluster = 2
         case ping = 3
         case pong = 4
@@ -32,7 +32,7 @@ package struct ControlFrame: Hashable, Sendable {
         var name: String {
             switch self {
             case .ledger: "ledger"
-            case .founding: "founding"
+            case .bootstrapping: "founding"
             case .cluster: "cluster"
             case .ping: "ping"
             case .pong: "pong"

@@ -1,9 +1,9 @@
-import ClusterPlan
-import NetAddress
 import AdminLog
+import ClusterControl
 import Ledger
 import Membership
 import MeshBase
+import NetAddress
 
 /// Forgets machines that are gone. Each node decides from its own view of their liveness.
 ///
@@ -35,7 +35,7 @@ struct Forgetting: Sendable {
 
     /// - Returns: the machines to forget now.
     mutating func update(
-        _ membership: Members, _ records: Records, _ log: AdminState,
+        _ peering: Peering, _ records: Records, _ log: AdminState,
         _ cluster: ClusterCoordinator, _ context: inout StepContext
     ) -> [Machine] {
         defer { (isStarting, forgottenByPeers) = (false, []) }
@@ -44,16 +44,16 @@ struct Forgetting: Sendable {
             if isListed(machine, records, cluster) {
                 pausedUntil = context.now.boot + MemberSearchSchedule.interval
                 records.recall(machine, &context)
-            } else if cause(for: machine, membership, records, log) == nil {
+            } else if cause(for: machine, peering, records, log) == nil {
                 records.recall(machine, &context)
             }
         }
         var forgotten: [Machine] = []
-        for machine in membership.ephemeral.union(log.forgotten.keys).union(forgottenByPeers)
+        for machine in peering.ephemeral.union(log.forgotten.keys).union(forgottenByPeers)
             .sorted()
         {
-            guard let member = membership.known[machine], !member.isPresent,
-                let cause = cause(for: machine, membership, records, log)
+            guard let member = peering.known[machine], !member.isPresent,
+                let cause = cause(for: machine, peering, records, log)
             else { continue }
             guard !isListed(machine, records, cluster) else {
                 sparesListedMachines = true
@@ -69,7 +69,7 @@ struct Forgetting: Sendable {
                     deadline = earlier(deadline, due)
                     continue
                 }
-                context.log(.notice, "forgot member \(membership.label(of: machine))")
+                context.log(.notice, "forgot member \(peering.label(of: machine))")
             }
             forgotten.append(Machine(id: machine, cause: cause, candidates: member.candidates))
         }
@@ -88,16 +88,16 @@ struct Forgetting: Sendable {
 
     /// Why the machine is forgotten while it is absent and not listed; `nil` if it is not.
     private func cause(
-        for machine: NodeID, _ membership: Members, _ records: Records, _ log: AdminState
+        for machine: NodeID, _ peering: Peering, _ records: Records, _ log: AdminState
     ) -> ForgetCause? {
         // A peer may have erased the facts of an ephemeral node just after it sent the certificate.
         let isErasedByPeer =
             forgottenByPeers.contains(machine)
-            && membership.known[machine].map { $0.record == nil && $0.facts[.release] == nil }
+            && peering.known[machine].map { $0.record == nil && $0.facts[.release] == nil }
                 == true
         // New nodes need a voter's certificate to verify the bootstrap, so it is never erased.
-        if membership.ephemeral.contains(machine) || isErasedByPeer,
-            membership.known[machine]?.certificate.roles.contains(.voter) == false
+        if peering.ephemeral.contains(machine) || isErasedByPeer,
+            peering.known[machine]?.certificate.roles.contains(.voter) == false
         {
             return .ephemeral
         }
@@ -111,7 +111,7 @@ struct Forgetting: Sendable {
         case (.ephemeral, .left): .seconds(10)
         // Outlasts a brief network failure.
         case (.ephemeral, .dead): .seconds(60)
-        case (.ephemeral, _): Members.discoveryTimeout
+        case (.ephemeral, _): Peering.discoveryTimeout
         case (.retired, _): mayReturn ? MemberSearchSchedule.interval : .zero
         }
     }

@@ -1,5 +1,6 @@
 import AccessPolicy
-import Consensus
+import Bootstrap
+import Leases
 import Membership
 import MeshBase
 import NetAddress

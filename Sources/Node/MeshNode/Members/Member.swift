@@ -186,7 +186,7 @@ extension [NodeID: Member] {
             return switch member.state {
             case .alive, .suspect: false
             case .dead, .left: true
-            case .unknown: now - member.lastPresent > Members.discoveryTimeout
+            case .unknown: now - member.lastPresent > Peering.discoveryTimeout
             }
         }
     }

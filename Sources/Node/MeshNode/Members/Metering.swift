@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterControl
 import MeshBase
 import NetAddress
 import PathDiscovery

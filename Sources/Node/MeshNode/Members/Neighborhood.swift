@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Membership
 import MeshBase
 
@@ -51,7 +51,7 @@ package struct Neighborhood: Sendable {
     /// Whether `member` is a neighbor. In a large mesh, this is as of the last search.
     package func wantsSession(with member: NodeID, in known: MemberTable) -> Bool {
         guard let found = known[member], !isLeaving, !found.isAway else { return false }
-        if needsFoundingSession(with: found) { return true }
+        if needsBootstrapSession(with: found) { return true }
         if isRelayPair(with: found, in: known) { return true }
         if metering.isLinkMetered(to: found, in: known) { return false }
         return isSmall(known) || neighbors[member] != nil
@@ -71,7 +71,7 @@ package struct Neighborhood: Sendable {
     /// The neighbors according to the current member table.
     func wantedSessions(in known: MemberTable) -> Set<NodeID> {
         guard !isLeaving else { return [] }
-        var wanted = Set(known.all.lazy.filter { needsFoundingSession(with: $1) }.map(\.key))
+        var wanted = Set(known.all.lazy.filter { needsBootstrapSession(with: $1) }.map(\.key))
         var graph: [NodeID] = []
         for (member, found) in known.all where !found.isAway {
             if isRelayPair(with: found, in: known) { wanted.insert(member) }
@@ -95,16 +95,17 @@ package struct Neighborhood: Sendable {
             uniqueKeysWithValues: wantedSessions(in: known).map { ($0, neighbors[$0] ?? now) })
     }
 
-    mutating func updateLeadingCandidates(in known: MemberTable, _ founding: Founding) {
+    mutating func updateLeadingCandidates(in known: MemberTable, _ bootstrapping: BootstrapElection)
+    {
         leadingCandidates = []
         guard election.isCandidate else { return }
         let candidates = known.all.filter { $1.facts.isVoterCandidate && $1.mayBePresent }
-        leadingCandidates = founding.leading(among: Array(candidates.keys))
+        leadingCandidates = bootstrapping.leading(among: Array(candidates.keys))
     }
 
     /// Bootstrap messages go only to connected members, and the graph may link no two voters. The
     /// policy bounds their number.
-    private func needsFoundingSession(with member: Member) -> Bool {
+    private func needsBootstrapSession(with member: Member) -> Bool {
         guard voterLimit != nil, !election.isOver,
             election.isCandidate || election.isVoter
         else { return false }

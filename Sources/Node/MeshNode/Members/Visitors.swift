@@ -52,9 +52,9 @@ extension Node {
 
     /// Drops the visitor's paths and sessions, which ends all probes and handshakes.
     mutating func endVisit(of visitor: MembershipCertificate) {
-        membership.known[visitor.nodeID]?.waiting.removeAll()
-        membership.known[visitor.nodeID]?.hasQueuedPackets = false
-        membership.resetTunnel(with: visitor.nodeID, &context)
+        peering.known[visitor.nodeID]?.waiting.removeAll()
+        peering.known[visitor.nodeID]?.hasQueuedPackets = false
+        peering.resetTunnel(with: visitor.nodeID, &context)
         reachability.forget(visitor.nodeID, &context)
         reachability.acceptMessages(of: visitor)
     }

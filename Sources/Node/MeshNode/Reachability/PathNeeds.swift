@@ -16,20 +16,20 @@ struct PathNeeds: Sendable {
     private(set) var others: Set<NodeID> = []
     /// The connected members whose path is relayed.
     private(set) var relayed: Set<NodeID> = []
-    /// See ``Members/isMissingPeers``.
+    /// See ``Peering/isMissingPeers``.
     private(set) var isMissingPeers: Bool = true
 
     init() {}
 
-    init(_ membership: Members, _ paths: PathFinder, at now: BootInstant) {
-        isMissingPeers = membership.isMissingPeers
-        let ownTag = membership.node.bytes.prefix64
+    init(_ peering: Peering, _ paths: PathFinder, at now: BootInstant) {
+        isMissingPeers = peering.isMissingPeers
+        let ownTag = peering.node.bytes.prefix64
         var relays: Set<NodeID> = []
-        for (id, member) in membership.known.all where member.state != .left {
+        for (id, member) in peering.known.all where member.state != .left {
             if member.isConnected, paths.address(of: id)?.isRelayed == true { relayed.insert(id) }
             // A join request, for example, goes to a server that need not be a neighbor.
             let isWanted =
-                membership.wantsSession(with: id) || member.hasQueuedPackets
+                peering.wantsSession(with: id) || member.hasQueuedPackets
                 || member.isPresent && member.hasQueuedTraffic
             let isSeeking = member.isPresent && member.facts.soughtMembers.contains(ownTag)
             guard isWanted || isSeeking else {
@@ -43,10 +43,10 @@ struct PathNeeds: Sendable {
             online.insert(id)
             if isWanted { wanted.insert(id) }
             relays.formUnion(
-                [member.facts.anyHomeRelay, membership.unmeteredHomeRelay].compactMap(\.self))
+                [member.facts.anyHomeRelay, peering.unmeteredHomeRelay].compactMap(\.self))
         }
         relays = relays.filter {
-            membership.known[$0]?.isPresent == true && !paths.hasUnrelayedPath(to: $0, at: now)
+            peering.known[$0]?.isPresent == true && !paths.hasUnrelayedPath(to: $0, at: now)
         }
         wanted.formUnion(relays)
         direct.formUnion(relays)

@@ -25,14 +25,14 @@ struct DHTParticipant: Sendable {
     var saveAt: BootInstant
     /// The endpoints that this node publishes.
     var endpoints: [SocketAddress] = []
-    var duty: DHTDuty = DHTDuty()
+    var work: DHTWork = DHTWork()
     var requests: RequestSchedule = RequestSchedule()
     var sightings: Sightings = Sightings()
-    /// As of the last update of ``duty``.
+    /// As of the last update of ``role``.
     var needs: PathNeeds = PathNeeds()
     /// The online members that this node's requests are for.
     var sought: Set<NodeID> = []
-    /// As of the last update of ``duty``, for the other machines of the site.
+    /// As of the last update of ``role``, for the other machines of the site.
     var unreached: [UnreachedMachine] = []
 
     /// Contacts go stale slowly, and each save writes a disk block.
@@ -58,7 +58,7 @@ struct DHTParticipant: Sendable {
     }
 
     var deadline: BootInstant? {
-        duty.isPaused ? nil : earlier(agent.deadline, earlier(requests.deadline, saveAt))
+        work.isPaused ? nil : earlier(agent.deadline, earlier(requests.deadline, saveAt))
     }
 
     mutating func setRotatedSecret(_ secret: SecretBytes?, at now: BootInstant) {
@@ -96,10 +96,9 @@ extension Reachability {
         } else if bytes.first != UInt8(ascii: "d") {
             return false
         }
-        var results: [DHTAction] = []
-        dht?.agent.receive(
-            message, from: source.routed, room: room, at: context.now, random: &context.random,
-            into: &results)
+        let results = context.run {
+            dht?.agent.receive(message, from: source.routed, room: room, &$0)
+        }
         apply(results, respondingTo: source, rotatedSender: rotatedSender, &context)
         return true
     }
@@ -108,8 +107,7 @@ extension Reachability {
         let now = context.now
         guard context.isDue(dht?.deadline) else { return }
         runRequestTimer(&context)
-        var results: [DHTAction] = []
-        dht?.agent.timeout(at: now, random: &context.random, into: &results)
+        let results = context.run { dht?.agent.timeout(&$0) }
         apply(results, &context)
         if let due = dht?.saveAt, due <= now.boot {
             dht?.saveAt = now.boot + DHTParticipant.saveInterval
@@ -168,11 +166,11 @@ extension Reachability {
             endpoints != dht?.endpoints || dht?.agent.node.hasRandomPorts != paths.hasRandomPorts
         else { return }
         dht?.endpoints = endpoints
-        var results: [PathAction] = []
-        paths.setDiscovered(
-            dht?.agent.node.observedAddress(.ipv4),
-            hasRandomPorts: dht?.agent.node.hasRandomPorts == true, endpoints: endpoints, at: now,
-            random: &context.random, into: &results)
+        let results = context.run {
+            paths.setDiscovered(
+                dht?.agent.node.observedAddress(.ipv4),
+                hasRandomPorts: dht?.agent.node.hasRandomPorts == true, endpoints: endpoints, &$0)
+        }
         apply(results, &context)
         requestMeetings(for: .ownAddress, at: now)
     }
@@ -256,21 +254,21 @@ extension Reachability {
 
     /// Adds the published addresses of members that are not connected yet.
     mutating func contact(
-        _ records: [RendezvousRecord], among membership: Members, _ context: inout StepContext
+        _ records: [RendezvousRecord], among peering: Peering, _ context: inout StepContext
     ) {
         let now = context.now.boot
-        let connected = Set(membership.connected.map(\.bytes.prefix64)).union([node.bytes.prefix64])
-        let members = Set(membership.known.all.keys.map(\.bytes.prefix64))
-        let strangers = records.filter { !connected.contains($0.tag) }
+        let connected = Set(peering.connected.map(\.bytes.prefix64)).union([node.bytes.prefix64])
+        let members = Set(peering.known.all.keys.map(\.bytes.prefix64))
+        let nonMembers = records.filter { !connected.contains($0.tag) }
         // A record outlives its node, whose uplink would pay for the hellos after every scan.
         var absences: [UInt64: Duration] = [:]
-        for (id, member) in membership.known.all
+        for (id, member) in peering.known.all
         where !isMetered && paths.isAbsent(id) && paths.isMetered(id) {
             absences[id.bytes.prefix64] = now - member.lastPresent
         }
-        for record in strangers {
+        for record in nonMembers {
             if !members.contains(record.tag), dht?.sightings.add(record, at: context.now) == true {
-                requestMeetings(for: .stranger, at: now)
+                requestMeetings(for: .nonMember, at: now)
             }
             let age: Duration = .seconds(context.now.wall.seconds - Int64(record.time))
             if let absence = absences[record.tag], age > absence { continue }
@@ -279,7 +277,7 @@ extension Reachability {
                 paths.addCandidate(address, source: source, at: now)
             }
         }
-        if !strangers.isEmpty { context.emit(.pathTimersDue) }
+        if !nonMembers.isEmpty { context.emit(.pathTimersDue) }
     }
 
     /// Any node that responds inside the envelope is a member. Only the first few get a hello,

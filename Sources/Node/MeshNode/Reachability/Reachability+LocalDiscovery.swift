@@ -13,10 +13,10 @@ extension Reachability {
         _ bytes: [UInt8], from source: SocketAddress, interface: UInt32, toGroup: Bool,
         _ context: inout StepContext
     ) {
-        var results: [LocalDiscoveryAction] = []
-        localDiscovery?.receive(
-            bytes, from: source, interface: interface, toGroup: toGroup, at: context.now.boot,
-            random: &context.random, into: &results)
+        let results = context.run {
+            localDiscovery?.receive(
+                bytes, from: source, interface: interface, toGroup: toGroup, &$0)
+        }
         apply(results, &context)
     }
 
@@ -27,21 +27,17 @@ extension Reachability {
             }
         }
         guard context.isDue(localDiscovery?.deadline) else { return }
-        var results: [LocalDiscoveryAction] = []
-        localDiscovery?.timeout(
-            at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { localDiscovery?.timeout(&$0) }
         apply(results, &context)
     }
 
     /// Handles this machine's networks, at startup and after every change.
     mutating func networksChanged(_ networks: LocalNetworks, _ context: inout StepContext) {
-        let now = context.now.boot
         interfaces = networks.interfaces
         ipv6Source = networks.ipv6Source
         paths.setOnLinkPrefixes(interfaces.filter(\.isMulticast).flatMap(\.prefixes))
         paths.setDetours(standbyUplinks: networks.standbyUplinks, tunnels: networks.otherTunnels)
-        var lost: [PathAction] = []
-        paths.setOverlay(networks.overlay, at: now, into: &lost)
+        let lost = context.run { paths.setOverlay(networks.overlay, &$0) }
         apply(lost, &context)
         updateRendezvous(&context)
     }
@@ -54,7 +50,7 @@ extension Reachability {
             updateLocalDiscovery(&context)
         } else {
             stopLocalDiscovery(&context)
-            (localDiscovery, stranger) = (nil, nil)
+            (localDiscovery, nonMember) = (nil, nil)
             unrecognizedAddresses = []
         }
     }
@@ -64,9 +60,7 @@ extension Reachability {
         let links = interfaces.filter(\.isMulticast).map {
             DiscoveryInterface(index: $0.index, addresses: $0.addresses, prefixes: $0.prefixes)
         }
-        var results: [LocalDiscoveryAction] = []
-        localDiscovery?.setInterfaces(
-            links, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { localDiscovery?.setInterfaces(links, &$0) }
         apply(results, &context)
     }
 
@@ -128,7 +122,7 @@ extension Reachability {
             marks.contains { constantTimeEquals(Array($0.utf8), own) }
         }
         guard isMember else {
-            stranger = service.addresses.map(\.ip).min { !$0.isLinkLocal && $1.isLinkLocal }
+            nonMember = service.addresses.map(\.ip).min { !$0.isLinkLocal && $1.isLinkLocal }
             if unrecognizedAddresses.count < Self.unrecognizedLimit {
                 unrecognizedAddresses.formUnion(service.addresses)
             }
@@ -141,7 +135,7 @@ extension Reachability {
 
     /// Once a token is closed, its members look like another mesh to a new machine.
     func differentMeshProblem(_ hostname: String, node: NodeID) -> Diagnostic? {
-        stranger.map {
+        nonMember.map {
             Diagnostic(
                 .differentMesh, "\(hostname) has no peers, and \($0) is in a different mesh",
                 remedy: Remedy(
@@ -162,8 +156,7 @@ extension Reachability {
 
     /// Sends an mDNS goodbye on all links.
     mutating func stopLocalDiscovery(_ context: inout StepContext) {
-        var results: [LocalDiscoveryAction] = []
-        localDiscovery?.shutDown(into: &results)
+        let results = context.run { localDiscovery?.shutDown(&$0) }
         apply(results, &context)
     }
 }

@@ -7,34 +7,34 @@ import PathDiscovery
 /// Carries the requests of hole punching through the DHT, where no member can relay them.
 extension Reachability {
     /// Adapts this node's work in the DHT to the members that it reaches and misses.
-    mutating func updateDHTDuty(
-        _ membership: Members, _ settings: NodeSettings, at now: BootInstant
+    mutating func updateDHTWork(
+        _ peering: Peering, _ settings: NodeSettings, at now: BootInstant
     ) {
-        guard let former = dht?.duty else { return }
-        let needs = PathNeeds(membership, paths, at: now)
-        var situation = situation(in: membership, settings, at: now)
+        guard let former = dht?.work else { return }
+        let needs = PathNeeds(peering, paths, at: now)
+        var situation = situation(in: peering, settings, at: now)
         situation.lacksPath = !needs.online.isEmpty
-        let duty = DHTDuty(situation)
+        let work = DHTWork(situation)
         let formerNeeds = dht?.needs ?? PathNeeds()
         dht?.needs = needs
         paths.setNeedDirectPaths(needs.direct)
-        dht?.sought.formIntersection(duty.listens ? needs.wanted : [])
-        dht?.duty = duty
-        dht?.agent.setEffort(duty.effort, at: now)
-        let unreached = duty.role.contains(.representsSite) ? unreachedMachines(at: now) : []
+        dht?.sought.formIntersection(work.listens ? needs.wanted : [])
+        dht?.work = work
+        dht?.agent.setEffort(work.effort, at: now)
+        let unreached = work.role.contains(.representsSite) ? unreachedMachines(at: now) : []
         dht?.unreached = unreached
 
         let isMissingMore = needs.exceeds(formerNeeds)
-        if !duty.listens {
+        if !work.listens {
             dht?.requests.stop()
-        } else if !former.listens, duty.role.contains(.representsSite) || isIsolated {
+        } else if !former.listens, work.role.contains(.representsSite) || isIsolated {
             dht?.requests.restart(for: .ownAddress, at: now)
         } else if isMissingMore || !former.listens {
             dht?.requests.restart(for: .missingMember, at: now)
         }
 
         // A node that does not poll learns of a new address late, and hole punching needs it.
-        if situation.canSignal, !duty.listens, !situation.hasReachableRelay,
+        if situation.canSignal, !work.listens, !situation.hasReachableRelay,
             isMissingMore || !needs.relayed.isSubset(of: formerNeeds.relayed)
         {
             dht?.agent.refreshExternalAddress(at: now)
@@ -42,28 +42,28 @@ extension Reachability {
     }
 
     private func situation(
-        in membership: Members, _ settings: NodeSettings, at now: BootInstant
-    ) -> DHTDuty.Situation {
-        let present = membership.known.all.filter(\.value.isPresent)
-        let isRepresentative = dht?.duty.role.contains(.representsSite) == true
-        var situation = DHTDuty.Situation()
+        in peering: Peering, _ settings: NodeSettings, at now: BootInstant
+    ) -> DHTWork.Situation {
+        let present = peering.known.all.filter(\.value.isPresent)
+        let isRepresentative = dht?.work.role.contains(.representsSite) == true
+        var situation = DHTWork.Situation()
         situation.canSignal = dht?.envelope == nil && settings.transport == .auto
         situation.isOnline = dht?.agent.node.isOnline == true
         situation.isMetered = isMetered
         situation.isVisitor = settings.isVisitor
         situation.isIsolated = isIsolated
-        situation.localMembers = membership.links.local.count { present[$0] != nil }
+        situation.localMembers = peering.links.local.count { present[$0] != nil }
         situation.isReachableRelay =
-            settings.relayBudget != .off && paths.isReachedByStrangers(at: now)
+            settings.relayBudget != .off && paths.isReachedByNonMembers(at: now)
         situation.hasReachableRelay = present.contains {
             $1.facts.discoveryRole.contains(.reachableRelay)
         }
-        situation.hasUnmeteredConnection = membership.connected.contains {
-            !paths.isMetered($0) && membership.known[$0]?.facts.isVisitor == false
+        situation.hasUnmeteredConnection = peering.connected.contains {
+            !paths.isMetered($0) && peering.known[$0]?.facts.isVisitor == false
         }
         situation.isRepresented = present.contains { id, member in
             guard member.facts.discoveryRole.contains(.representsSite),
-                membership.links.local.contains(id), isMetered || !paths.isMetered(id)
+                peering.links.local.contains(id), isMetered || !paths.isMetered(id)
             else { return false }
             return !isRepresentative || id < node
                 || member.facts.discoveryRole.contains(.reachableRelay)
@@ -73,7 +73,7 @@ extension Reachability {
 
     /// The machines that reply through the DHT, but that this node cannot connect to although it should.
     func unreachedMachines(at now: BootInstant) -> [UnreachedMachine] {
-        guard dht?.duty.listens == true else { return [] }
+        guard dht?.work.listens == true else { return [] }
         return paths.unreachedMachines(at: now).filter {
             !paths.hasUsablePath(to: $0.node, at: now)
                 && dht?.needs.others.contains($0.node) == false
@@ -84,7 +84,7 @@ extension Reachability {
 
     /// Asks DHT nodes for the external address of an extra socket. Its random ID is the transaction.
     func observeSocket(_ id: UInt32, _ context: inout StepContext) {
-        guard let dht, dht.envelope == nil, !dht.duty.isPaused else { return }
+        guard let dht, dht.envelope == nil, !dht.work.isPaused else { return }
         for (query, target) in dht.agent.node.addressQueries(transaction: id) {
             context.countSent(query.count, as: "dht")
             context.act(.socket(.send(query, socket: id, to: target, hops: nil)))
@@ -130,14 +130,12 @@ extension Reachability {
         let relaysFirst =
             unmet.filter(needs.direct.contains) + unmet.filter { !needs.direct.contains($0) }
         dht?.sought = Set(relaysFirst.prefix(MachineFacts.soughtLimit))
-        var results: [PathAction] = []
-        paths.requestMeetings(
-            seeking: needs.online, at: now, random: &context.random, into: &results)
+        let results = context.run { paths.requestMeetings(seeking: needs.online, &$0) }
         apply(results, &context)
     }
 
     mutating func requestMeetings(for cause: RequestSchedule.Cause, at now: BootInstant) {
-        if dht?.duty.listens == true { dht?.requests.restart(for: cause, at: now) }
+        if dht?.work.listens == true { dht?.requests.restart(for: cause, at: now) }
     }
 
     mutating func publish(_ request: MeetingRequest, _ context: inout StepContext) {
@@ -156,10 +154,9 @@ extension Reachability {
         }
         guard dht?.needs.others.contains(request.node) == false else { return }
         context.log(.debug, "read a punch request of \(request.node.short) in the DHT: \(request)")
-        var results: [PathAction] = []
-        paths.receive(
-            request, isUnderRotatedSecret: isUnderRotatedSecret, at: context.now.boot,
-            random: &context.random, into: &results)
+        let results = context.run {
+            paths.receive(request, isUnderRotatedSecret: isUnderRotatedSecret, &$0)
+        }
         apply(results, &context)
     }
 }

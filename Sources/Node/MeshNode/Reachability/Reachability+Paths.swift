@@ -71,8 +71,7 @@ extension Reachability {
         }
         paths.setCrowded(isCrowded)
         paths.setGrace(grace)
-        var results: [PathAction] = []
-        paths.timeout(at: now, random: &context.random, into: &results)
+        let results = context.run { paths.timeout(&$0) }
         apply(results, &context)
     }
 
@@ -124,16 +123,14 @@ extension Reachability {
 
     /// Accepts a welcome whose sender has become a member.
     mutating func accept(_ welcome: RejectedContact, _ context: inout StepContext) {
-        var results: [PathAction] = []
-        paths.accept(welcome, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.accept(welcome, &$0) }
         apply(results, &context)
     }
 
     mutating func send(
         _ notice: JoinNotice, for hello: RejectedContact, _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.send(notice, for: hello, random: &context.random, into: &results)
+        let results = context.run { paths.send(notice, for: hello, &$0) }
         apply(results, &context)
     }
 
@@ -143,17 +140,13 @@ extension Reachability {
         _ context: inout StepContext
     ) {
         recordActivity(of: member, activity)
-        var results: [PathAction] = []
-        paths.recordPacket(
-            of: member, from: address, at: context.now.boot, random: &context.random, into: &results
-        )
+        let results = context.run { paths.recordPacket(of: member, from: address, &$0) }
         apply(results, &context)
     }
 
     /// Handles the response to a probe inside a member's tunnel.
     mutating func tunnelResponded(_ member: NodeID, to id: UInt32, _ context: inout StepContext) {
-        var results: [PathAction] = []
-        paths.tunnelResponded(member, to: id, at: context.now.boot, into: &results)
+        let results = context.run { paths.tunnelResponded(member, to: id, &$0) }
         apply(results, &context)
     }
 
@@ -172,9 +165,9 @@ extension Reachability {
 
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all
     /// members share. Contact stops instead if either end is metered.
-    mutating func maintainConfiguredPaths(_ membership: Members, at now: BootInstant) {
+    mutating func maintainConfiguredPaths(_ peering: Peering, at now: BootInstant) {
         meteredPeers = configured.peers.intersection(
-            membership.metering.meteredEndpoints(in: membership.known, paths, at: now))
+            peering.metering.meteredEndpoints(in: peering.known, paths, at: now))
         for address in configured.peers.sorted() {
             if isPaused(address) {
                 paths.pauseConfigured(address)
@@ -191,8 +184,7 @@ extension Reachability {
     mutating func sendMessage(
         _ body: [UInt8], to member: NodeID, _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.send(body, to: member, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.send(body, to: member, &$0) }
         apply(results, &context)
     }
 
@@ -203,15 +195,13 @@ extension Reachability {
 
     /// Responds only to the members under `rules` from now on.
     mutating func applyRules(_ rules: MembershipRules, _ context: inout StepContext) {
-        var results: [PathAction] = []
         paths.isJoining = rules.isJoining
-        paths.setVerifier(rules.credentialVerifier, into: &results)
+        let results = context.run { paths.setVerifier(rules.credentialVerifier, &$0) }
         apply(results, &context)
     }
 
     mutating func forget(_ member: NodeID, _ context: inout StepContext) {
-        var results: [PathAction] = []
-        paths.remove(member, into: &results)
+        let results = context.run { paths.remove(member, &$0) }
         apply(results, &context)
     }
 
@@ -221,9 +211,7 @@ extension Reachability {
     mutating func localEndpointsChanged(
         _ endpoints: [SocketAddress], _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.networkChanged(
-            local: endpoints, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.networkChanged(local: endpoints, &$0) }
         apply(results, &context)
     }
 
@@ -231,16 +219,14 @@ extension Reachability {
     /// paths.
     mutating func defaultRouteChanged(_ context: inout StepContext) {
         context.log(.info, "this machine's outbound network path changed")
-        var results: [PathAction] = []
         paths.forgetTunnelFailures()
-        paths.defaultRouteChanged(at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.defaultRouteChanged(&$0) }
         apply(results, &context)
     }
 
     /// A stream or an extra UDP socket opened or closed.
     mutating func handle(_ event: SocketEvent, _ context: inout StepContext) {
-        var results: [PathAction] = []
-        paths.handle(event, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.handle(event, &$0) }
         apply(results, &context)
         context.emit(.pathTimersDue)
     }
@@ -263,7 +249,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Adds the addresses that a previous run cached; see ``Members/peerCache``.
+    /// Adds the addresses that a previous run cached; see ``Peering/peerCache``.
     mutating func addCached(_ bytes: [UInt8], at now: BootInstant) {
         for address in PeerCache.decode(bytes) {
             paths.addCandidate(address, source: .cache, at: now)

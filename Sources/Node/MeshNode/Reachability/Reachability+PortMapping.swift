@@ -28,30 +28,26 @@ extension Reachability {
     mutating func gatewayChanged(_ link: GatewayLink?, _ context: inout StepContext) {
         // A machine with a public address needs no port mapping.
         let link = link.flatMap { $0.client.isInternal ? $0 : nil }
-        var results: [PortMappingAction] = []
-        portMapper?.setGateway(
-            link?.gateway, client: link?.client, at: context.now.boot, into: &results)
+        let results = context.run {
+            portMapper?.setGateway(link?.gateway, client: link?.client, &$0)
+        }
         apply(results, &context)
     }
 
     mutating func gatewayReported(_ report: GatewayReport, _ context: inout StepContext) {
-        let now = context.now.boot
         var results: [PortMappingAction] = []
         switch report {
         case .datagram(let bytes, let source):
-            portMapper?.receive(
-                bytes, from: source, at: now, random: &context.random, into: &results)
+            context.run(into: &results) { portMapper?.receive(bytes, from: source, &$0) }
         case .exchanged(let identifier, let answer):
-            portMapper?.exchanged(
-                identifier, answer: answer, at: now, random: &context.random, into: &results)
+            context.run(into: &results) { portMapper?.exchanged(identifier, answer: answer, &$0) }
         }
         apply(results, &context)
     }
 
     mutating func runPortMappingTimers(_ context: inout StepContext) {
         guard context.isDue(portMapper?.deadline) else { return }
-        var results: [PortMappingAction] = []
-        portMapper?.timeout(at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { portMapper?.timeout(&$0) }
         apply(results, &context)
     }
 
@@ -85,8 +81,7 @@ extension Reachability {
 
     mutating func forwardedEndpointsChanged(_ context: inout StepContext) {
         updateRendezvous(&context)
-        var results: [PathAction] = []
-        paths.setAdvertised(forwardedEndpoints, at: context.now.boot, into: &results)
+        let results = context.run { paths.setAdvertised(forwardedEndpoints, &$0) }
         apply(results, &context)
         context.emit(.pathTimersDue)
     }
@@ -94,8 +89,7 @@ extension Reachability {
     /// Releases the port mapping, and saves and stops the DHT.
     mutating func stopPortMappingAndDHT(_ context: inout StepContext) {
         saveDHT(&context)
-        var results: [PortMappingAction] = []
-        portMapper?.leave(into: &results)
+        let results = context.run { portMapper?.leave(&$0) }
         apply(results, &context)
         portMapper = nil
         dht = nil

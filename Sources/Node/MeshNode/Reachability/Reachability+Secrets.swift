@@ -50,15 +50,15 @@ extension Reachability {
     /// Forgotten machines are not members, and ephemeral nodes do not count, so neither keeps the
     /// token's secret in use. If one returns, it is alone and publishes where all nodes search.
     mutating func adaptDiscovery(
-        to membership: Members, _ log: AdminLogInstance, _ context: inout StepContext
+        to peering: Peering, _ log: AdminLogInstance, _ context: inout StepContext
     ) {
-        (isIsolated, isFullMesh) = (membership.connected.isEmpty, membership.isFullMesh)
-        hasUnmeteredConnection = membership.connected.contains { !paths.isMetered($0) }
+        (isIsolated, isFullMesh) = (peering.connected.isEmpty, peering.isFullMesh)
+        hasUnmeteredConnection = peering.connected.contains { !paths.isMetered($0) }
         dht?.agent.setIsolated(isIsolated, at: context.now.boot)
-        guard log.discoverySecret != nil || secrets.rotated != nil, !membership.isLeaving else {
+        guard log.discoverySecret != nil || secrets.rotated != nil, !peering.isLeaving else {
             return
         }
-        let permanent = membership.known.all.lazy.filter { !membership.ephemeral.contains($0.key) }
+        let permanent = peering.known.all.lazy.filter { !peering.ephemeral.contains($0.key) }
         let hash = log.state.rotation?.secretHash
         let needs = DiscoverySecrets.Needs(
             secret: log.discoverySecret,

@@ -33,10 +33,10 @@ struct Reachability {
     var isIsolated = true
     /// Whether a member that is not metered is connected.
     var hasUnmeteredConnection: Bool = false
-    /// See ``Members/isFullMesh``.
+    /// See ``Peering/isFullMesh``.
     var isFullMesh = true
     /// The most recently discovered on-link machine that belongs to another mesh.
-    var stranger: IPAddress?
+    var nonMember: IPAddress?
     /// The addresses whose latest announcement on the LAN matched none of this node's secrets.
     var unrecognizedAddresses: Set<SocketAddress> = []
     /// When this node last dropped relayed packets at its current bandwidth limit.
@@ -68,7 +68,9 @@ struct Reachability {
         paths.setCanOpenSockets(configuration.canOpenSockets)
         paths.isJoining = rules.isJoining
         var none: [PathAction] = []
-        paths.setTransport(configuration.transport, at: now, into: &none)
+        withCoreContext(at: now, random: &random, into: &none) {
+            paths.setTransport(configuration.transport, &$0)
+        }
         if configuration.usesLocalDiscovery {
             localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &random)
         }
@@ -98,8 +100,8 @@ struct Reachability {
         setMetered(settings.isMetered)
         paths.setHostname(settings.hostname)
         paths.setMeetingsGuessPorts(settings.portGuessing != .off)
-        paths.setTransport(settings.transport, at: context.now.boot, into: &results)
-        paths.setCapabilities(settings.capabilities, at: context.now.boot, into: &results)
+        context.run(into: &results) { paths.setTransport(settings.transport, &$0) }
+        context.run(into: &results) { paths.setCapabilities(settings.capabilities, &$0) }
         apply(results, &context)
         context.emit(.pathTimersDue)
     }
@@ -137,9 +139,7 @@ struct Reachability {
     private mutating func receiveEnvelope(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.receive(
-            bytes, from: source, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { paths.receive(bytes, from: source, &$0) }
         apply(results, &context)
     }
 
@@ -147,8 +147,7 @@ struct Reachability {
     private mutating func receiveRelayed(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
-        var results: [PathAction] = []
-        paths.followRelayFrame(bytes, from: source, at: context.now.boot, into: &results)
+        let results = context.run { paths.followRelayFrame(bytes, from: source, &$0) }
         apply(results, &context)
         switch paths.decapsulate(bytes, from: source) {
         case .forward(let target):
@@ -215,12 +214,12 @@ extension NodeSettings {
     private static let generalCapabilities: UInt32 = 1 << 5 | 1 << 6 | 1 << 14 | 1 << 15 | 1 << 16
 
     fileprivate var capabilities: UInt32 {
-        Self.generalCapabilities | Members.reassemblesFragments | Members.propagatesECN
+        Self.generalCapabilities | Peering.reassemblesFragments | Peering.propagatesECN
             | Cluster.namesVoters
             | (relayBudget == .off ? 0 : PathCapability.relays)
             | (isMetered ? PathCapability.isMetered : 0)
             | (portGuessing == .on ? PathCapability.guessesPorts : 0)
-            | (isEphemeral ? Members.isEphemeral : 0)
+            | (isEphemeral ? Peering.isEphemeral : 0)
     }
 }
 

@@ -9,7 +9,7 @@ struct RequestSchedule: Sendable {
         /// Other nodes cannot know this node's address: it is new, or the node was offline.
         case ownAddress
         /// The DHT lists a machine that this node does not know.
-        case stranger
+        case nonMember
         /// A member has lost its path. It may get one back within seconds.
         case missingMember
     }
@@ -38,7 +38,7 @@ struct RequestSchedule: Sendable {
         case .ownAddress:
             minimum = 2
             isUrgent = true
-        case .stranger:
+        case .nonMember:
             guard deadline == nil else { return }
             minimum = 1
         case .missingMember:

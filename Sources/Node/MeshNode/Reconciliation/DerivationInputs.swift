@@ -1,8 +1,8 @@
-import WireGuard
 import Cryptography
 import MeshBase
 import NetAddress
 import PathDiscovery
+import WireGuard
 
 /// Everything besides the member table that ``DerivedState`` depends on.
 ///
@@ -75,7 +75,7 @@ struct DerivationInputs: Sendable {
     /// - Parameter node: not modified. Passing it by value would copy it.
     init(_ node: inout Node) {
         revisions = node.context.revisions
-        nextSearch = node.membership.searches.next
+        nextSearch = node.peering.searches.next
         ipv4 = node.records.address.ipv4
         lacksIPv6 = node.records.lacksIPv6
         range = node.records.plans.index
@@ -86,11 +86,11 @@ struct DerivationInputs: Sendable {
             node.records.contestedClaims[node.records.node] == nil
             ? nil : node.records.address.priority
         mayYieldAddress = node.records.mayYieldAddress
-        homeRelay = node.membership.homeRelay
-        unmeteredHomeRelay = node.membership.unmeteredHomeRelay
+        homeRelay = node.peering.homeRelay
+        unmeteredHomeRelay = node.peering.unmeteredHomeRelay
         unreachedMachines = node.reachability.dht?.unreached
-        links = node.membership.links
-        ephemeral = node.membership.ephemeral
+        links = node.peering.links
+        ephemeral = node.peering.ephemeral
         isVoter = node.configuration.certificate.roles.contains(.voter)
         guests = node.guests.book
         publishedServices = node.services.published
@@ -104,7 +104,7 @@ struct DerivationInputs: Sendable {
         isLinkCrowded = node.reachability.isLinkCrowded
         isDHTOnline = node.reachability.dht?.agent.node.isOnline == true
         reach = node.isSeekingCluster ? node.searchReach : nil
-        discoveryRole = node.reachability.dht?.duty.role
+        discoveryRole = node.reachability.dht?.work.role
         soughtMembers = node.reachability.dht?.sought
         isHeld = node.cluster.hold != nil
         hasLeftCluster = node.cluster.coordinator.hasLeftCluster

@@ -1,5 +1,4 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
 import Membership
 import MeshBase
 
@@ -41,18 +40,18 @@ extension Node {
             // They are sampled with each search, like the paths.
             return true
         case .homeRelay:
-            guard let relay = membership.homeRelay, !membership.isLeaving else { return true }
-            return settings.isMetered && membership.connected.contains(relay)
-        case .neighbors: return context.now.boot >= membership.searches.last
+            guard let relay = peering.homeRelay, !peering.isLeaving else { return true }
+            return settings.isMetered && peering.connected.contains(relay)
+        case .neighbors: return context.now.boot >= peering.searches.last
         case .probePlan: return keeps(state) { $0.connectedProbePlan }
         case .discovery:
             return keeps(state) {
                 [
                     $0.reachability.isIsolated, $0.reachability.isFullMesh,
-                    $0.membership.neighborhood.isLinkCrowded,
+                    $0.peering.neighborhood.isLinkCrowded,
                 ]
             } && hasNoEffects
-        case .clusterSearch: return keeps(state) { $0.cluster.founding.priorCluster }
+        case .clusterSearch: return keeps(state) { $0.cluster.bootstrapping.priorCluster }
         case .clusterPeers:
             // Every input makes the cores run their timers, so their copy of it is compared.
             let revoked = trust.rules.state.revoked
@@ -65,25 +64,25 @@ extension Node {
                 && cluster.coordinator.serverTarget == trust.rules.state.serverTarget
                 && access.founders == machines.allowedFounders
         case .reachableVoters:
-            return cluster.holdsFounding
-                || cluster.founding.reachable == membership.connected.sorted()
+            return cluster.holdsBootstrap
+                || cluster.bootstrapping.reachable == peering.connected.sorted()
         case .bootstrapResult:
             let summary = cluster.summary
-            return keeps(state) { $0.membership.neighborhood.election }
+            return keeps(state) { $0.peering.neighborhood.election }
                 && cluster.summary == summary
                 && hasNoEffects
         case .datastoreResult:
             let (priority, servers) = (records.address.priority, cluster.api.servers)
             return keeps(state) { $0.cluster.leases.voterCandidates }
                 && (priority, servers) == (records.address.priority, cluster.api.servers)
-        case .histories: return keeps(state) { $0.cluster.founding.isSplit }
+        case .histories: return keeps(state) { $0.cluster.bootstrapping.isSplit }
         case .site:
             guard settings.runsDatastore || settings.site != nil else { return true }
             return keeps(state) { $0.cluster.localSite }
         case .forgotten:
             let due = forgetting.deadline ?? .distantFuture
             reconcile(state)
-            return !membership.known.hasChanges && due <= forgetting.deadline ?? .distantFuture
+            return !peering.known.hasChanges && due <= forgetting.deadline ?? .distantFuture
         case .forwarding:
             // The interpreter holds the published table, so the simulator compares it.
             return true
@@ -99,7 +98,7 @@ extension Node {
         return value(self) == former
     }
 
-    private var hasNoEffects: Bool { !context.hasOutputs && !membership.known.hasChanges }
+    private var hasNoEffects: Bool { !context.hasOutputs && !peering.known.hasChanges }
 
     /// The routes and the exit node are polled while they have a deadline. Without one, they must
     /// have nothing to do.
@@ -115,10 +114,10 @@ extension Node {
     /// The plan for the members that are connected over unmetered links. For the others, it is as of
     /// the last search.
     private var connectedProbePlan: ProbePlan {
-        let unmetered = membership.connected.filter {
-            membership.homeRelay == nil && members[$0]?.facts.homeRelay == nil
+        let unmetered = peering.connected.filter {
+            peering.homeRelay == nil && members[$0]?.facts.homeRelay == nil
         }
-        let plan = membership.swim.plan
+        let plan = peering.swim.plan
         return ProbePlan(
             targets: plan.targets.intersection(unmetered),
             critical: plan.critical.intersection(unmetered))

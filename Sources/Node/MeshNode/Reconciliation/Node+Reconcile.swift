@@ -1,6 +1,5 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
 import Membership
 import MeshBase
 
@@ -9,8 +8,8 @@ extension Node {
     /// Returns the work that applies changed rules and members. It runs before the next event, so
     /// that no message is sent or accepted under outdated rules.
     mutating func membershipWork() -> [Handler] {
-        if membership.known.hasChanges {
-            return membership.known.takeChanges().map { change in { $0.memberChanged(change) } }
+        if peering.known.hasChanges {
+            return peering.known.takeChanges().map { change in { $0.memberChanged(change) } }
         }
         let change = trust.updateRules(ledger: records.ledger, &context)
         return (change.isNewOwner ? [{ $0.ownerChanged() }] : [])
@@ -20,7 +19,7 @@ extension Node {
     private static let ruleHandlers: [Handler] = [
         {
             $0.access.adoptPolicy($0.trust.rules.state.policy, &$0.context)
-            for claimant in $0.membership.removeNonMembers(under: $0.trust.rules, &$0.context) {
+            for claimant in $0.peering.removeNonMembers(under: $0.trust.rules, &$0.context) {
                 $0.reachability.forget(claimant, &$0.context)
             }
         },
@@ -37,7 +36,7 @@ extension Node {
     /// Updates the protocols that keep state for each member.
     private mutating func memberChanged(_ change: MemberChange) {
         let (id, wasConnected) = (change.id, change.before?.isConnected == true)
-        stale.invalidate(after: change, isFullMesh: membership.isFullMesh, guests: guests.book)
+        stale.invalidate(after: change, isFullMesh: peering.isFullMesh, guests: guests.book)
         records.reconsiderClaim(after: change, at: context.now.boot)
         if wasConnected, change.after?.isConnected != true {
             trust.disconnect(id, &context)
@@ -51,7 +50,7 @@ extension Node {
         relayLimitChanged(change)
         if member.isAway, change.before?.isPresent == true { endVisit(of: member.certificate) }
         if member.isPresent, change.before?.isPresent != true, isForgotten(id) {
-            context.log(.warning, "forgotten member \(membership.label(of: id)) has returned")
+            context.log(.warning, "forgotten member \(peering.label(of: id)) has returned")
         }
         if change.hasReturned { records.ledger.markSeenAlive(id) }
         if member.isPresent { reachability.paths.setAbsent(false, id) }
@@ -64,19 +63,21 @@ extension Node {
         let member = certificate.nodeID
         trust.memberAdmitted(certificate, &context)
         // A large mesh saves them with the next search for neighbors.
-        if membership.isSmall { saveFirstContacts() }
+        if peering.isSmall { saveFirstContacts() }
         reachability.acceptMessages(of: certificate)
         records.reveal(member, &context)
         joins.memberAdmitted(member)
         liftRestriction(of: certificate)
         guard certificate.roles.contains(.voter) else { return }
-        cluster.stepFounding(.voterSeen(member), &context)
+        cluster.stepBootstrap(.voterSeen(member), &context)
         retryDecisions()
     }
 
     /// A decision that a former member signed may arrive before the means to accept it.
     private mutating func retryDecisions() {
-        guard cluster.founding.readyCAHash == nil, trust.rules.mayHaveFormerMembers else { return }
+        guard cluster.bootstrapping.readyCAHash == nil, trust.rules.mayHaveFormerMembers else {
+            return
+        }
         cluster.readDecisions(in: records.ledger.entries(bucket: LedgerBucket.cluster), &context)
     }
 
@@ -96,17 +97,17 @@ extension Node {
         case .guestRemovals: records.recordGuestRemovals(guests.book, &context)
         case .addressRange:
             if let isAddressable = records.updateAddressRange(mesh, &context) {
-                cluster.stepFounding(.addressable(isAddressable), &context)
+                cluster.stepBootstrap(.addressable(isAddressable), &context)
             }
         case .memberScan:
             if records.zoneContent.requestScan(
-                members: membership.known.count, grace: membership.swim.lag.grace, at: now)
+                members: peering.known.count, grace: peering.swim.lag.grace, at: now)
             {
                 context.revisions.scans &+= 1
             }
         case .addresses:
             for (member, address) in records.resolveClaims(mesh, &context) {
-                membership.known[member]?.address = address
+                peering.known[member]?.address = address
             }
             guests.updateAddresses(machines)
         case .services:
@@ -117,25 +118,25 @@ extension Node {
         case .names: records.updateNames(mesh, &context)
         case .ownFacts: publishFacts()
         case .routes: routes.reconsider(settings, at: now)
-        case .links: membership.updateLinks(settings, reachability.paths, cluster.coordinator)
-        case .homeRelay: membership.selectHomeRelay(settings, reachability, &context)
+        case .links: peering.updateLinks(settings, reachability.paths, cluster.coordinator)
+        case .homeRelay: peering.selectHomeRelay(settings, reachability, &context)
         case .neighbors:
             for (id, member) in members {
-                reachability.paths.setAbsent(membership.isAbsent(member, settings, at: now), id)
+                reachability.paths.setAbsent(peering.isAbsent(member, settings, at: now), id)
             }
             cluster.leases.areServersRemote = !cluster.leases.voterCandidates.contains {
-                [id, links = membership.links] in $0 == id || links.contains($0)
+                [id, links = peering.links] in $0 == id || links.contains($0)
             }
-            if membership.isMissingPeers { reachability.queryLocalLinks(&context) }
-            membership.updateLeadingCandidates(cluster.founding)
-            membership.searchMissingMembers(settings, &context)
-            for member in membership.pauseMeteredReplication() { updateReplication(with: member) }
-            reachability.maintainConfiguredPaths(membership, at: now)
-        case .probePlan: membership.updateProbePlan(settings, at: now)
+            if peering.isMissingPeers { reachability.queryLocalLinks(&context) }
+            peering.updateLeadingCandidates(cluster.bootstrapping)
+            peering.searchMissingMembers(settings, &context)
+            for member in peering.pauseMeteredReplication() { updateReplication(with: member) }
+            reachability.maintainConfiguredPaths(peering, at: now)
+        case .probePlan: peering.updateProbePlan(settings, at: now)
         case .discovery:
-            membership.neighborhood.isLinkCrowded = reachability.isLinkCrowded
-            reachability.adaptDiscovery(to: membership, trust.log, &context)
-            reachability.updateDHTDuty(membership, settings, at: now)
+            peering.neighborhood.isLinkCrowded = reachability.isLinkCrowded
+            reachability.adaptDiscovery(to: peering, trust.log, &context)
+            reachability.updateDHTWork(peering, settings, at: now)
         case .clusterSearch: updateClusterSearch()
         case .clusterPeers:
             cluster.updateRevocations(trust.rules.state.revoked, &context)
@@ -143,15 +144,15 @@ extension Node {
             updateFounders()
             cluster.stepCoordinator(.peers(machines.clusterPeers(records)), &context)
         case .reachableVoters:
-            cluster.stepFounding(.reachable(membership.connected.sorted()), &context)
+            cluster.stepBootstrap(.reachable(peering.connected.sorted()), &context)
         case .bootstrapResult:
             if let summary = cluster.updateSummary() {
-                cluster.stepCoordinator(.founding(summary), &context)
+                cluster.stepCoordinator(.bootstrapping(summary), &context)
                 context.revisions.summary &+= 1
             }
-            membership.neighborhood.election = cluster.election(as: configuration.certificate)
+            peering.neighborhood.election = cluster.election(as: configuration.certificate)
             cluster.beginLeases(&context)
-            access.setAppointedFounder(cluster.founding.appointment?.node, &context)
+            access.setAppointedFounder(cluster.bootstrapping.appointment?.node, &context)
         case .datastoreResult:
             records.raiseClaimPriority(cluster, &context)
             cluster.updateAPIServers(in: records.plans.current)
@@ -159,7 +160,7 @@ extension Node {
             cluster.reportLeaseVoters(&context)
             records.updateControlPlane(mesh, &context)
         case .histories: updateHistories()
-        case .site: cluster.publishSite(settings, reachability, membership, &context)
+        case .site: cluster.publishSite(settings, reachability, peering, &context)
         case .forgotten:
             reportForgottenToCluster()
             forgetAbsentMembers()
@@ -194,9 +195,9 @@ extension Node {
 
     private mutating func forgetAbsentMembers() {
         let gone = forgetting.update(
-            membership, records, trust.rules.state, cluster.coordinator, &context)
+            peering, records, trust.rules.state, cluster.coordinator, &context)
         for member in gone {
-            membership.forget(member.id)
+            peering.forget(member.id)
             records.hide(member.id, member.cause, at: context.now.boot)
             // After a partition, its multicast DNS records may be unchanged and still cached.
             reachability.localDiscovery?.rediscover(at: member.candidates)
@@ -210,7 +211,7 @@ extension Node {
         let founders = machines.allowedFounders
         guard founders != access.founders else { return }
         access.founders = founders
-        cluster.stepFounding(.founders(founders), &context)
+        cluster.stepBootstrap(.founders(founders), &context)
     }
 
     private mutating func ownerChanged() {
@@ -225,15 +226,15 @@ extension Node {
     private mutating func publishFacts() {
         records.setForwardedEndpoints(reachability.forwardedEndpoints, &context)
         // A late write would cancel a `forget` entry for this machine.
-        guard !membership.isLeaving else { return }
+        guard !peering.isLeaving else { return }
         var facts = records.facts
         facts.release = .current
         facts.logConfirmation = trust.confirmation(at: context.now.boot)
-        facts.homeRelay = membership.homeRelay
-        facts.unmeteredHomeRelay = membership.unmeteredHomeRelay
+        facts.homeRelay = peering.homeRelay
+        facts.unmeteredHomeRelay = peering.unmeteredHomeRelay
         facts.isVisitor = settings.isVisitor
         facts.lacksIPv6 = records.lacksIPv6
-        facts.discoveryRole = reachability.dht?.duty.role ?? []
+        facts.discoveryRole = reachability.dht?.work.role ?? []
         facts.soughtMembers = reachability.dht?.sought.map(\.bytes.prefix64).sorted() ?? []
         facts.unreachedMachines = reachability.dht?.unreached ?? []
         routes.describe(in: &facts, settings)

@@ -155,7 +155,7 @@ extension Node {
         review.cancel()
         let former = (records.facts.hostnameClaim, records.hardware)
         // A late write would cancel a `forget` entry for this machine.
-        if !membership.isLeaving { review.run(&records, machines, &context) }
+        if !peering.isLeaving { review.run(&records, machines, &context) }
         records.claimReview = review
         if former != (records.facts.hostnameClaim, records.hardware) {
             stale.insert(.memberScan, .routes)

@@ -74,13 +74,13 @@ struct HostnameRanking: Sendable {
     struct Rank: Comparable {
         fileprivate enum Standing: Comparable { case established, successor, requested, forgotten }
 
-        fileprivate let standing: Standing
+        fileprivate let joinStatus: Standing
         fileprivate let claim: HostnameClaim
         let node: NodeID
 
         static func < (first: Rank, second: Rank) -> Bool {
-            (first.standing, first.claim.since, second.claim.inheritances, first.node)
-                < (second.standing, second.claim.since, first.claim.inheritances, second.node)
+            (first.joinStatus, first.claim.since, second.claim.inheritances, first.node)
+                < (second.joinStatus, second.claim.since, first.claim.inheritances, second.node)
         }
     }
 
@@ -100,7 +100,7 @@ struct HostnameRanking: Sendable {
     }
 
     func rank(_ claim: HostnameClaim, of node: NodeID) -> Rank {
-        let standing: Rank.Standing =
+        let joinStatus: Rank.Standing =
             if isVoid(claim, of: node) {
                 .forgotten
             } else if claim.isEstablished {
@@ -108,6 +108,6 @@ struct HostnameRanking: Sendable {
             } else {
                 predecessors[node] == nil ? .requested : .successor
             }
-        return Rank(standing: standing, claim: claim, node: node)
+        return Rank(joinStatus: joinStatus, claim: claim, node: node)
     }
 }

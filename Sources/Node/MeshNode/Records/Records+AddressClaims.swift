@@ -1,4 +1,3 @@
-import ClusterPlan
 import Ledger
 import MeshBase
 import NetAddress

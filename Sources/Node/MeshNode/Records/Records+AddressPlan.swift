@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import NetAddress
 
@@ -9,25 +9,25 @@ import NetAddress
 /// 1. Each cluster machine publishes the ranges that it cannot use in its ``MachineFacts``.
 /// 2. The owner of the bootstrap claim selects a range, publishes it, and moves to it before it
 ///    starts the datastore. A generation has only one owner, so this needs no agreement.
-/// 3. The READY certificate makes the choice permanent, in its ``GenesisFacts``.
+/// 3. The READY certificate makes the choice permanent, in its ``BootstrapFacts``.
 ///
 /// Earlier releases support only the token's range, so the range does not change while one of them
 /// is present.
 extension Records {
     /// Returns the index of the range that the bootstrap selected, or `nil` if there is none yet.
     private func agreedRange(_ mesh: RecordInputs) -> Int? {
-        let founding = mesh.cluster.founding
+        let bootstrapping = mesh.cluster.bootstrapping
         let index: Int?
-        if founding.readyCAHash != nil {
-            index = GenesisFacts(certified: founding.readyFacts).addressPlan ?? 0
-        } else if let appointment = founding.appointment, appointment.duty == .rebuild {
+        if bootstrapping.readyCAHash != nil {
+            index = BootstrapFacts(certified: bootstrapping.readyFacts).addressPlan ?? 0
+        } else if let appointment = bootstrapping.appointment, appointment.duty == .rebuild {
             // Kubeconfigs and Services have addresses of the backup's range.
-            index = GenesisFacts(certified: appointment.facts).addressPlan ?? 0
+            index = BootstrapFacts(certified: appointment.facts).addressPlan ?? 0
         } else {
-            let choice = founding.owner.flatMap { owner in
+            let choice = bootstrapping.owner.flatMap { owner in
                 (owner == node ? facts : mesh.members[owner]?.facts)?.addressPlan
             }
-            index = choice?.generation == founding.generation ? choice?.index : nil
+            index = choice?.generation == bootstrapping.generation ? choice?.index : nil
         }
         return index.flatMap { plans.candidates.indices.contains($0) ? $0 : nil }
     }
@@ -47,7 +47,7 @@ extension Records {
     mutating func updateAddressRange(_ mesh: RecordInputs, _ context: inout StepContext) -> Bool? {
         // There is no address to move yet.
         guard address.isChosen else { return nil }
-        if mesh.cluster.founding.readyCAHash == nil, mesh.cluster.runsDatastore {
+        if mesh.cluster.bootstrapping.readyCAHash == nil, mesh.cluster.runsDatastore {
             publishRangeFacts(mesh, &context)
         }
         // An address that a datastore depends on must not change.
@@ -66,12 +66,12 @@ extension Records {
 
     /// Publishes the ranges that this machine cannot use and, if it owns the claim, its selection.
     private mutating func publishRangeFacts(_ mesh: RecordInputs, _ context: inout StepContext) {
-        let founding = mesh.cluster.founding
+        let bootstrapping = mesh.cluster.bootstrapping
         var present = facts
         present.unusablePlans = unusablePlans
-        if founding.owner == node, address.priority == .requested {
+        if bootstrapping.owner == node, address.priority == .requested {
             present.addressPlan = AddressRangeChoice(
-                generation: founding.generation,
+                generation: bootstrapping.generation,
                 index: suitableRange(mesh, at: context.now) ?? plans.index)
         }
         publish(present, &context)
@@ -155,7 +155,7 @@ extension Records {
 
     /// How the mesh can get another range. That is impossible once it has a cluster.
     private func rangeChange(_ mesh: RecordInputs) -> Remedy {
-        guard mesh.cluster.founding.readyCAHash == nil else { return Remedy() }
+        guard mesh.cluster.bootstrapping.readyCAHash == nil else { return Remedy() }
         // Non-cluster machines do not affect the range, since they may move to another network.
         guard mesh.cluster.runsDatastore else {
             let nodes = token.policy.flatMap { token.soleFounder == nil ? $0.voterLimit : nil }

@@ -43,9 +43,9 @@ extension Records {
 
     /// Looks up the certificate of an unknown node that peers report as alive. If the tables are
     /// full, it displaces a node that no peer reports.
-    mutating func findCertificate(of stranger: NodeID, _ context: inout StepContext) {
-        ledger.markReportedAlive(stranger)
-        guard let bytes = ledger.certificate(of: stranger),
+    mutating func findCertificate(of nonMember: NodeID, _ context: inout StepContext) {
+        ledger.markReportedAlive(nonMember)
+        guard let bytes = ledger.certificate(of: nonMember),
             let certificate = try? MembershipCertificate(decoding: bytes)
         else { return }
         context.emit(.certificateFound(certificate, isHeard: true))

@@ -60,8 +60,7 @@ extension Records {
             hidden.values.contains(.ephemeral)
             ? ledger.entries(bucket: GuestEntry.bucket) : []
         removalsBeforeRevocation.formUnion(GuestTable.removals(in: guestEntries))
-        var results: [LedgerAction] = []
-        ledger.eraseForgotten(into: &results)
+        let results = context.run { ledger.eraseForgotten(&$0) }
         apply(results, &context)
     }
 
@@ -71,8 +70,7 @@ extension Records {
         let stored = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
         facts.isEphemeral = isEphemeral
         guard !isEphemeral, MachineFacts(decoding: stored?.value ?? []).isEphemeral else { return }
-        var results: [LedgerAction] = []
-        ledger.renewCertificate(at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { ledger.renewCertificate(&$0) }
         apply(results, &context)
     }
 }

@@ -44,9 +44,7 @@ extension Records {
     mutating func receive(
         _ message: [UInt8], from peer: NodeID, _ context: inout StepContext
     ) {
-        var results: [LedgerAction] = []
-        ledger.receive(
-            message, from: peer, at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { ledger.receive(message, from: peer, &$0) }
         if !address.isSettled, address.earlierMachines == nil, ledger.hasCaughtUp(with: peer) {
             address.earlierMachines = Set(ledger.entries(bucket: MachineRecord.bucket).map(\.owner))
         }
@@ -55,18 +53,14 @@ extension Records {
 
     mutating func runLedgerTimers(_ context: inout StepContext) {
         guard context.isDue(ledger.deadline) else { return }
-        var results: [LedgerAction] = []
-        ledger.timeout(at: context.now.boot, random: &context.random, into: &results)
+        let results = context.run { ledger.timeout(&$0) }
         apply(results, &context)
     }
 
     /// Starts syncing the ledger with a newly connected member.
     mutating func connected(_ peer: NodeID, _ context: inout StepContext) {
         beginAddressProbation(at: context.now.boot)
-        var results: [LedgerAction] = []
-        ledger.peerConnected(
-            peer, at: context.now.boot, random: &context.random,
-            into: &results)
+        let results = context.run { ledger.peerConnected(peer, &$0) }
         apply(results, &context)
     }
 
@@ -86,9 +80,9 @@ extension Records {
         }
         var results: [LedgerAction] = []
         defer { apply(results, &context) }
-        try ledger.put(
-            bucket: bucket, key: key, value: value, at: context.now.boot, random: &context.random,
-            into: &results)
+        try context.run(into: &results) { step throws(LedgerWriteError) in
+            try ledger.put(bucket: bucket, key: key, value: value, &step)
+        }
     }
 
     /// Writes a node-generated entry if its value changed. Logs failures instead of throwing, and
@@ -111,9 +105,9 @@ extension Records {
         bucket: String, key: String, _ context: inout StepContext
     ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
-        try ledger.delete(
-            bucket: bucket, key: key, at: context.now.boot, random: &context.random,
-            into: &results)
+        try context.run(into: &results) { step throws(LedgerWriteError) in
+            try ledger.delete(bucket: bucket, key: key, &step)
+        }
         apply(results, &context)
         for (bucket, values) in postponed.sorted(by: { $0.key < $1.key }) {
             for (key, value) in values.sorted(by: { $0.key < $1.key }) {
@@ -142,8 +136,7 @@ extension Records {
         guard entry.bucket == LedgerBucket.policy else { return .policy }
         var results: [LedgerAction] = []
         defer { apply(results, &context) }
-        return ledger.adopt(
-            entry, at: context.now.boot, random: &context.random, into: &results)
+        return context.run(into: &results) { ledger.adopt(entry, &$0) }
     }
 
     /// The only policy entries to accept; `nil` while the root key is the owner. A node that awaits
@@ -159,12 +152,14 @@ extension Records {
         var results: [LedgerAction] = []
         ledger.keepPolicies(keptPolicies(rules), into: &results)
         let removals = GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket))
-        ledger.reverify(
-            with: { rules.verify($0)?.nodeID },
-            recheck: { bytes in
-                let certificate = try? MembershipCertificate(decoding: bytes)
-                return certificate.flatMap { rules.accepts($0) ? $0.nodeID : nil }
-            }, into: &results)
+        context.run(into: &results) { step in
+            ledger.reverify(
+                with: { rules.verify($0)?.nodeID },
+                recheck: { bytes in
+                    let certificate = try? MembershipCertificate(decoding: bytes)
+                    return certificate.flatMap { rules.accepts($0) ? $0.nodeID : nil }
+                }, &step)
+        }
         if !results.isEmpty { removalsBeforeRevocation.formUnion(removals) }
         // A revoked machine's cluster facts are still needed to identify it in the datastore.
         results.removeAll {

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import DNS
 import Ledger
 import Membership

@@ -1,4 +1,3 @@
-import ClusterPlan
 import Cryptography
 import DNS
 import Ledger

@@ -1,5 +1,5 @@
 import AccessPolicy
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import NetAddress
 

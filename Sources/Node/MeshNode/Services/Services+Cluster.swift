@@ -1,4 +1,3 @@
-import ClusterPlan
 import DNS
 import MeshBase
 import NetAddress

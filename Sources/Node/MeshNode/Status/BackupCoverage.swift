@@ -1,4 +1,5 @@
-import ClusterPlan
+import ClusterControl
+import ClusterModel
 import MeshBase
 
 /// The copies that would outlast the loss of the servers.

@@ -1,12 +1,12 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Membership
 import MeshBase
 
 /// Determines what an operator can do about a bootstrap that has not finished, or has an alarm.
 struct BootstrapAdvice {
     private let node: Node
-    private let founding: FoundingView
+    private let bootstrapping: BootstrapView
     private let names: [NodeID: String]
 
     /// A founder that is unresponsive for a shorter time may only be rebooting.
@@ -16,7 +16,7 @@ struct BootstrapAdvice {
 
     init(_ node: Node) {
         self.node = node
-        founding = node.cluster.founding.view
+        bootstrapping = node.cluster.bootstrapping.view
         names = node.hostnames
     }
 
@@ -26,7 +26,7 @@ struct BootstrapAdvice {
     func diagnostic(_ cluster: ClusterView, discardGuard: DiscardGuard, isDiscovering: Bool)
         -> Diagnostic?
     {
-        guard founding.phase != .ready, cluster.phase != .none else { return nil }
+        guard bootstrapping.phase != .ready, cluster.phase != .none else { return nil }
         var advice = self
         advice.discardGuard = discardGuard
         let remedy = advice.remedy
@@ -58,18 +58,18 @@ struct BootstrapAdvice {
     }
 
     var remedy: Remedy {
-        guard let policy = node.cluster.founding.votingPolicy else { return Remedy(startOver) }
-        if founding.hasSplitBrain { return splitBrainRemedy(policy) }
-        if !founding.policyRivals.isEmpty {
-            return Remedy(.alignBootstrapPolicy(founding.policyRivals.map(named)))
+        guard let policy = node.cluster.bootstrapping.votingPolicy else { return Remedy(startOver) }
+        if bootstrapping.hasSplitBrain { return splitBrainRemedy(policy) }
+        if !bootstrapping.policyRivals.isEmpty {
+            return Remedy(.alignBootstrapPolicy(bootstrapping.policyRivals.map(named)))
                 .or(startOver, "if the alarm persists")
         }
-        if founding.alarm != nil {
+        if bootstrapping.alarm != nil {
             return Remedy(
                 .manual("start this node with an empty state directory, as a new machine"),
                 "if you cannot correct that")
         }
-        if let owner = founding.owner { return remedy(forFounder: owner, policy) }
+        if let owner = bootstrapping.owner { return remedy(forFounder: owner, policy) }
         if let evidence = node.clusterEvidence { return remedy(after: evidence) }
         if case .designated(let founder) = policy.mode,
             policy.quorum == 1 || !isOnline(founder) || !mayServe(founder)
@@ -77,7 +77,7 @@ struct BootstrapAdvice {
             return remedy(forFounder: founder, policy)
         }
         // With a quorum of one, a machine that is only cut off could bootstrap a second cluster.
-        guard founding.quorum == 1, online == [node.id], !isEligible(node.id) else {
+        guard bootstrapping.quorum == 1, online == [node.id], !isEligible(node.id) else {
             return electionRemedy(policy)
         }
         return Remedy(
@@ -109,14 +109,14 @@ struct BootstrapAdvice {
 
     // MARK: - With a founder
 
-    private func splitBrainRemedy(_ policy: GenesisPolicy) -> Remedy {
+    private func splitBrainRemedy(_ policy: BootstrapPolicy) -> Remedy {
         let condition = "once you have a backup of the data that you need"
         let (own, rivals) = node.knownClusters
         // Copies of one disk have the same ID, so no command could tell their clusters apart.
         let isCloned =
-            node.cluster.founding.hasContradiction && rivals.allSatisfy(own.sharesBootstrap)
-        if let owner = founding.owner, rivals.isEmpty || isCloned,
-            node.cluster.founding.appointment == nil,
+            node.cluster.bootstrapping.hasContradiction && rivals.allSatisfy(own.sharesBootstrap)
+        if let owner = bootstrapping.owner, rivals.isEmpty || isCloned,
+            node.cluster.bootstrapping.appointment == nil,
             policy.mode == .designated(owner)
         {
             return Remedy(.run(.clusterReset(evenIfReady: true), on: .admin), condition)
@@ -128,7 +128,7 @@ struct BootstrapAdvice {
             replacement(choices.steps.isEmpty ? condition : "if that cluster's servers are lost"))
     }
 
-    private func remedy(forFounder founder: NodeID, _ policy: GenesisPolicy) -> Remedy {
+    private func remedy(forFounder founder: NodeID, _ policy: BootstrapPolicy) -> Remedy {
         guard isOnline(founder) else {
             let name =
                 names[founder] ?? "the founder \(founder.short)"
@@ -139,13 +139,13 @@ struct BootstrapAdvice {
             if policy.mode == .designated(founder) {
                 return start.or(replacement(condition))
             }
-            guard founding.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
-            if founding.takeoverProblem == nil {
+            guard bootstrapping.timeSinceOwnerSeen ?? .zero > Self.rebootLimit else { return start }
+            if bootstrapping.takeoverProblem == nil {
                 return start.or(.run(.clusterTakeover, on: .voter), condition)
             }
             return start.or(replacement(condition))
         }
-        guard node.cluster.founding.appointment == nil else { return wait(for: founder) }
+        guard node.cluster.bootstrapping.appointment == nil else { return wait(for: founder) }
         let changes = changesToVote([founder], policy)
         guard changes.steps.isEmpty else {
             // The machine that created the token may be the operator's laptop.
@@ -153,7 +153,7 @@ struct BootstrapAdvice {
             return changes.or(
                 reset(appointing: other), "if \(target([founder]).text) should not be a server")
         }
-        guard founding.owner == nil || electors.count >= founding.quorum,
+        guard bootstrapping.owner == nil || electors.count >= bootstrapping.quorum,
             !needsOfflineVoters(policy)
         else {
             return quorumRemedy(policy)
@@ -162,11 +162,11 @@ struct BootstrapAdvice {
     }
 
     private func wait(for founder: NodeID) -> Remedy {
-        let duty = node.cluster.founding.appointment?.duty
+        let duty = node.cluster.bootstrapping.appointment?.duty
         let work = duty == .rebuild ? "rebuilding" : duty == .adopt ? "adopting" : "bootstrapping"
         return Remedy(
             .wait(
-                FoundingTiming().hold,
+                BootstrapTiming().hold,
                 because: "\(target([founder]).text) is \(work) the cluster"))
     }
 
@@ -196,16 +196,16 @@ struct BootstrapAdvice {
 
     private func reset(appointing founder: NodeID) -> Remedy.Action {
         .run(
-            .clusterReset(evenIfReady: founding.phase == .ready, founder: argument(founder)),
+            .clusterReset(evenIfReady: bootstrapping.phase == .ready, founder: argument(founder)),
             on: target([founder]))
     }
 
     /// Whether the online machines could bootstrap a cluster after a reset without an appointment.
     var hasPossibleFounder: Bool {
-        guard let policy = node.cluster.founding.policy else { return false }
+        guard let policy = node.cluster.bootstrapping.policy else { return false }
         let servers = online.filter { mayServe($0) && node.mayBeServer($0) }
         if case .designated(let founder) = policy.mode, !servers.contains(founder) { return false }
-        let known = node.cluster.founding.knownVoters
+        let known = node.cluster.bootstrapping.knownVoters
         let present = known.filter(isOnline)
         if present.count >= policy.quorum(knowing: known.count) {
             return present.contains(where: servers.contains)
@@ -217,20 +217,20 @@ struct BootstrapAdvice {
 
     // MARK: - The election
 
-    private func electionRemedy(_ policy: GenesisPolicy) -> Remedy {
+    private func electionRemedy(_ policy: BootstrapPolicy) -> Remedy {
         let electors = electors
         let founders = online.filter { mayServe($0) && electors.contains($0) }
-        guard !founders.isEmpty, electors.count >= founding.quorum else {
+        guard !founders.isEmpty, electors.count >= bootstrapping.quorum else {
             return quorumRemedy(policy)
         }
         let allowed = founders.filter { node.access.founders?.contains($0) ?? true }
         if allowed.isEmpty, let first = founders.first {
             return Remedy(.addToAccessPolicy(named(first), list: "cluster.servers"))
         }
-        let occupied = founding.voters.filter(\.hasLocalData).map(\.node)
+        let occupied = bootstrapping.voters.filter(\.hasLocalData).map(\.node)
         let initialize = Remedy.Action.run(
             .clusterInit, on: target(allowed.filter { !occupied.contains($0) }))
-        if !occupied.isEmpty, !founding.isInitRequested {
+        if !occupied.isEmpty, !bootstrapping.isInitRequested {
             let list = occupied.map(named).names(joinedBy: "and")
             let move = Remedy(
                 .manual(
@@ -242,21 +242,21 @@ struct BootstrapAdvice {
             let remedy =
                 Set(allowed).isSubset(of: occupied)
                 ? move : move.or(initialize, "if you want a new cluster anyway")
-            guard founding.reset != nil else { return remedy }
+            guard bootstrapping.reset != nil else { return remedy }
             let reason = "the nodes rename the previous cluster's data within a minute"
-            return Remedy(.wait(FoundingTiming().hold, because: reason)).or(remedy)
+            return Remedy(.wait(BootstrapTiming().hold, because: reason)).or(remedy)
         }
-        guard policy.foundsFromTokenAlone || founding.isInitRequested else {
+        guard policy.foundsFromTokenAlone || bootstrapping.isInitRequested else {
             return Remedy(initialize)
         }
         if offlineVoters.count > policy.diskLosses { return quorumRemedy(policy) }
         return Remedy(
-            .wait(FoundingTiming().hold * 2, because: "the machines are electing the founder"))
+            .wait(BootstrapTiming().hold * 2, because: "the machines are electing the founder"))
     }
 
-    private func quorumRemedy(_ policy: GenesisPolicy) -> Remedy {
+    private func quorumRemedy(_ policy: BootstrapPolicy) -> Remedy {
         let expected =
-            founding.votersSeen + node.configuration.token.voterGrants.map(\.issuer)
+            bootstrapping.votersSeen + node.configuration.token.voterGrants.map(\.issuer)
             + node.members.filter { $1.facts.isVoterCandidate }.keys
         let offline = Set(expected).filter { !isOnline($0) }.sorted()
         var remedy = offline.isEmpty ? Remedy() : Remedy(.start(offline.map(named)))
@@ -272,7 +272,7 @@ struct BootstrapAdvice {
                 "if the agents run a release before 0.4.0, which cannot vote")
         }
         remedy = remedy.or(changesToVote(online, policy))
-        let missing = founding.quorum - electors.count
+        let missing = bootstrapping.quorum - electors.count
         if missing > 0 { remedy = remedy.or(.addMachines(missing)) }
         if node.configuration.token.hasLocalPolicy {
             remedy = remedy.or(
@@ -288,7 +288,7 @@ struct BootstrapAdvice {
     }
 
     /// The changes that would let these machines vote and be the founder.
-    private func changesToVote(_ machines: [NodeID], _ policy: GenesisPolicy) -> Remedy {
+    private func changesToVote(_ machines: [NodeID], _ policy: BootstrapPolicy) -> Remedy {
         let idle = machines.filter { role(of: $0) == .none }
         let agents = machines.filter { role(of: $0) == .agent }
         var remedy = Remedy()
@@ -305,7 +305,7 @@ struct BootstrapAdvice {
         if !agents.isEmpty {
             remedy = remedy.or(
                 .configure(.automaticRole, on: target(agents)),
-                "if agents may become servers, and until \(founding.quorum) machines can vote")
+                "if agents may become servers, and until \(bootstrapping.quorum) machines can vote")
         }
         let electors = electors
         let barred = machines.filter { mayServe($0) && !electors.contains($0) }
@@ -334,12 +334,13 @@ struct BootstrapAdvice {
 
     /// The online machines that vote, or will when they are needed.
     private var electors: Set<NodeID> {
-        let witnesses = mayUseWitnesses ? founding.witnesses : []
+        let witnesses = mayUseWitnesses ? bootstrapping.witnesses : []
         return Set(online.filter { isEligible($0) || witnesses.contains($0) })
     }
 
     private var mayUseWitnesses: Bool {
-        guard node.configuration.token.hasLocalPolicy, let policy = node.cluster.founding.policy
+        guard node.configuration.token.hasLocalPolicy,
+            let policy = node.cluster.bootstrapping.policy
         else { return false }
         return online.count { isEligible($0) && role(of: $0) == .server } >= policy.serverQuorum
     }
@@ -348,17 +349,17 @@ struct BootstrapAdvice {
         isVoter(id) || node.machines.facts(of: id).isVoterCandidate
     }
 
-    private var offlineVoters: [NodeID] { founding.votersSeen.filter { !isOnline($0) } }
+    private var offlineVoters: [NodeID] { bootstrapping.votersSeen.filter { !isOnline($0) } }
 
     /// Whether so many voters are offline that no other machine may take their place.
-    private func needsOfflineVoters(_ policy: GenesisPolicy) -> Bool {
-        let known = node.cluster.founding.knownVoters
+    private func needsOfflineVoters(_ policy: BootstrapPolicy) -> Bool {
+        let known = node.cluster.bootstrapping.knownVoters
         let present = known.count(where: isOnline)
         return known.count - present > policy.diskLosses
             && present < policy.quorum(knowing: known.count)
     }
 
-    private func isVoter(_ id: NodeID) -> Bool { founding.votersSeen.contains(id) }
+    private func isVoter(_ id: NodeID) -> Bool { bootstrapping.votersSeen.contains(id) }
     private func isOnline(_ id: NodeID) -> Bool {
         id == node.id || node.members[id]?.isPresent == true
     }

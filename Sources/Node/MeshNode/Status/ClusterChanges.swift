@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Turns successive views of the cluster into log messages: machines that join and leave the

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import Membership
 import MeshBase
 import NetAddress

@@ -42,7 +42,7 @@ extension Node {
     }
 
     package var reach: MeshReach {
-        guard membership.connected.contains(where: { members[$0]?.state == .alive }) else {
+        guard peering.connected.contains(where: { members[$0]?.state == .alive }) else {
             return .noMember
         }
         let paths = reachability.paths

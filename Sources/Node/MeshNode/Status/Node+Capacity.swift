@@ -1,5 +1,5 @@
 import AdminLog
-import Consensus
+import Bootstrap
 import MeshBase
 
 /// Reports the limits that fill over the years, early enough for a remedy that keeps the cluster.
@@ -29,7 +29,7 @@ extension Node {
                 percent: cluster.leases.changePercent, resource: "the changes of lease voters",
                 effect: "the voters no longer follow the servers", remedy: newVoters),
             Capacity(
-                percent: members.count * 100 / Members.memberLimit, resource: "the member table",
+                percent: members.count * 100 / Peering.memberLimit, resource: "the member table",
                 effect: "no machine can join",
                 remedy: Remedy(
                     .run(.forget(Remedy.Machine(nil, name: "MACHINE")), on: .admin),

@@ -1,6 +1,6 @@
 import AccessPolicy
 import AdminLog
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// The findings that follow from the node's own state. `doctor` adds those about the host.
@@ -35,7 +35,7 @@ extension Node {
     /// Whether a member that peers report as alive may have failed before this node started.
     private func mayBeGone(_ member: NodeID) -> Bool {
         uptime(at: context.now.boot) < Self.detectionTime
-            && membership.swim.lastHeard(from: member) == nil
+            && peering.swim.lastHeard(from: member) == nil
     }
 
     /// No server lists a machine of an earlier generation, and nothing else would stop its datastore.
@@ -43,7 +43,7 @@ extension Node {
     private var unmanagedDatastoreProblem: Diagnostic? {
         guard settings.clusterKind == .none, configuration.hasClusterData,
             members.isEmpty
-                || cluster.founding.generation > 1 && cluster.founding.readyCAHash != nil
+                || cluster.bootstrapping.generation > 1 && cluster.bootstrapping.readyCAHash != nil
         else { return nil }
         return Diagnostic(
             .datastoreUnmanaged,
@@ -123,7 +123,7 @@ extension Node {
         let candidates: [NodeID]
         switch target {
         case .server: candidates = cluster.coordinator.readyServers
-        case .voter: candidates = status.founding.votersSeen
+        case .voter: candidates = status.bootstrapping.votersSeen
         case .thisMachine, .oneOf, .admin, .described: return target
         }
         if candidates.contains(id) { return .thisMachine }
@@ -138,7 +138,7 @@ extension Node {
         if !settings.isEphemeral { health.entryOption = entryOption }
         health.leaseVoters = cluster.leases.voters
         health.isCertificateVerifiable = isCertificateVerifiable
-        if health.machines[id]?.standing?.obstacle == .alarm {
+        if health.machines[id]?.joinStatus?.obstacle == .alarm {
             health.alarmRemedy = BootstrapAdvice(self).remedy
         }
         return health
@@ -161,7 +161,8 @@ extension Node {
 
     /// A split brain has the alarm instead.
     private var rivalFindings: [Diagnostic] {
-        guard let (own, rivals) = contestedClusters, !cluster.founding.view.hasSplitBrain else {
+        guard let (own, rivals) = contestedClusters, !cluster.bootstrapping.view.hasSplitBrain
+        else {
             return []
         }
         let advice = HistoryAdvice(self, own: own, rivals: rivals)
@@ -255,7 +256,7 @@ extension Node {
 extension NodeStatus {
     /// Set for a machine that cannot know whether a cluster exists, because members reject it.
     var membershipProblem: Diagnostic? {
-        founding.phase == .ready
+        bootstrapping.phase == .ready
             ? nil : problems.first { $0.has(.notJoined) || $0.has(.nodeRevoked) }
     }
 

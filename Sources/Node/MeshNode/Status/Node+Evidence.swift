@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Reports, for each thing that the node is configured to do, whether it was recently seen to work.
@@ -161,7 +161,7 @@ extension NodeStatus {
     }
 
     private var datastoreState: Diagnostic? {
-        let reason = founding.alarm ?? cluster.reason
+        let reason = bootstrapping.alarm ?? cluster.reason
         let suffix = reason.isEmpty ? "" : ": \(reason)"
         switch cluster.phase {
         case .none:

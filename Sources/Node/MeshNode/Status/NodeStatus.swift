@@ -1,9 +1,9 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
+import Cryptography
 import Ledger
 import Membership
 import MeshBase
-import Cryptography
 import NetAddress
 import PathDiscovery
 import WireGuard
@@ -17,9 +17,9 @@ package struct NodeStatus: Sendable {
     package var port: UInt16
     /// Sorted by node ID.
     package var peers: [MemberStatus]
-    package var founding: FoundingView
+    package var bootstrapping: BootstrapView
     package var cluster: ClusterView
-    package var policy: GenesisPolicy?
+    package var policy: BootstrapPolicy?
     /// The lease voters; empty until a cluster is ready.
     package var leaseVoters: [NodeID]
     package var leaseEpoch: UInt32
@@ -102,7 +102,7 @@ package struct MemberStatus: Sendable {
     package var isVisitor: Bool
 }
 
-extension Members {
+extension Peering {
     fileprivate func status(
         of node: NodeID, named hostname: String?, _ paths: PathFinder, at now: BootInstant
     ) -> MemberStatus? {
@@ -131,13 +131,13 @@ extension Node {
     package func status(at now: BootInstant) -> NodeStatus {
         let names = hostnames
         let peers = members.keys.sorted().compactMap {
-            membership.status(of: $0, named: names[$0], reachability.paths, at: now)
+            peering.status(of: $0, named: names[$0], reachability.paths, at: now)
         }
         let (paths, machines) = (reachability.paths, machines)
         return NodeStatus(
             id: id, hostname: names[id] ?? configuration.hostname, ipv4: ipv4, ipv6: ipv6,
-            port: configuration.listenPort, peers: peers, founding: cluster.founding.view,
-            cluster: cluster.coordinator.view, policy: cluster.founding.policy,
+            port: configuration.listenPort, peers: peers, bootstrapping: cluster.bootstrapping.view,
+            cluster: cluster.coordinator.view, policy: cluster.bootstrapping.policy,
             leaseVoters: cluster.leases.voters, leaseEpoch: cluster.leases.voterEpoch,
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 
 /// Reports startup progress: each step once when it is reached, and what the node is waiting for if
@@ -118,9 +118,9 @@ package struct StartupProgress: Sendable {
             let route = first.endpoint.map { $0.isRelayed ? " through a relay" : " at \($0)" }
             return "connected to \(first.hostname ?? first.id.short)\(route ?? "")\(time)"
         case .founder:
-            guard wantsCluster, let owner = status.founding.owner else { return nil }
+            guard wantsCluster, let owner = status.bootstrapping.owner else { return nil }
             let founder = status.names[owner] ?? owner.short
-            return status.founding.readyCertificate == nil
+            return status.bootstrapping.readyCertificate == nil
                 ? "\(founder) is bootstrapping the cluster\(time)"
                 : "\(founder) bootstrapped the cluster"
         case .datastore:
@@ -209,9 +209,9 @@ extension NodeStatus {
 
     /// Whether this node needs another machine to bootstrap or join a cluster.
     fileprivate var needsOthers: Bool {
-        if founding.isOwner { return false }
+        if bootstrapping.isOwner { return false }
         if case .designated(let founder) = policy?.mode { return founder != id }
-        return founding.quorum > 1
+        return bootstrapping.quorum > 1
     }
 }
 

@@ -46,7 +46,7 @@ struct UnreachedMachines: Sendable {
     }
 
     private static func reportedOnLAN(to node: Node) -> [UnreachedMachine] {
-        let reports = node.membership.links.local.sorted().compactMap { node.members[$0] }
+        let reports = node.peering.links.local.sorted().compactMap { node.members[$0] }
             .filter(\.isPresent).map(\.facts.unreachedMachines)
         return reports.first { !$0.isEmpty }?.filter { node.members[$0.node]?.isPresent != true }
             ?? []

@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -16,7 +16,7 @@ extension NetworkToken {
         _ request: TokenRequest, founder: NodeID, random: inout some RandomNumberGenerator
     ) throws(TokenProblem) -> (token: NetworkToken, rootKey: SigningKey) {
         var request = request
-        request.policy = GenesisPolicy(mode: .designated(founder), voterLimit: 1)
+        request.policy = BootstrapPolicy(mode: .designated(founder), voterLimit: 1)
         let made = try make(request, random: &random)
         // No key in the token can issue a voter certificate. Only the founder gets a grant.
         let token = try made.token.grown().granting(voter: founder, rootKey: made.rootKey)

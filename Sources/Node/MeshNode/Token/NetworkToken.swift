@@ -1,4 +1,4 @@
-import Consensus
+import Bootstrap
 import Cryptography
 import Membership
 import MeshBase
@@ -34,7 +34,7 @@ package struct NetworkToken: Sendable {
     /// Admin-signed grants that let individual machines vote, as in `voters` mode.
     package var voterGrants: [IssuerDelegation] = []
     /// The signed bootstrap policy. Without one, no cluster is bootstrapped.
-    package var policy: GenesisPolicy?
+    package var policy: BootstrapPolicy?
     var policySignature: Signature?
     /// The mesh's owner when this invitation was created; `nil` unless the token is an invitation.
     package internal(set) var invitationOwner: NodeID?
@@ -72,7 +72,7 @@ package struct NetworkToken: Sendable {
     /// invitation.
     static let layoutVersion: UInt8 = 3
     /// The maximum number of voters in a policy.
-    static let voterGrantLimit = GenesisPolicy.voterLimitMaximum
+    static let voterGrantLimit = BootstrapPolicy.voterLimitMaximum
     static let checksumCount = 4
     /// Bounds the parser's input. Far more than any token needs.
     static let textLimit = 16_384
@@ -104,7 +104,7 @@ package struct TokenRequest: Sendable {
     package var mtu = NetworkToken.defaultMTU
     package var dht = DHTMode.public
     package var peerHints: [String] = []
-    package var policy: GenesisPolicy?
+    package var policy: BootstrapPolicy?
 
     package init() {}
 }
@@ -246,7 +246,7 @@ extension NetworkToken {
             && !plan.address.isLoopback && !plan.address.isLinkLocal
     }
 
-    static func policySignedBytes(_ policy: GenesisPolicy, meshID: [UInt8]) -> [UInt8] {
+    static func policySignedBytes(_ policy: BootstrapPolicy, meshID: [UInt8]) -> [UInt8] {
         Array("edgevpn-swift token policy v1".utf8) + meshID + policy.encoded
     }
 }
@@ -357,7 +357,7 @@ extension NetworkToken {
         }
         let policyBytes = try reader.readLongBytes(limit: 512)
         if !policyBytes.isEmpty {
-            policy = try GenesisPolicy(decoding: policyBytes)
+            policy = try BootstrapPolicy(decoding: policyBytes)
             policySignature = Signature(try reader.readBytes(64))
         }
         if version == 2 {

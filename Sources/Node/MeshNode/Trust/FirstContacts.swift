@@ -15,7 +15,7 @@ struct FirstContacts: Sendable {
 
     private static let entrySize = 40
     /// Previous members are dropped beyond this many entries.
-    private static let limit = Members.memberLimit + RejectedNodes.limit
+    private static let limit = Peering.memberLimit + RejectedNodes.limit
     /// The file is rewritten whole. A time that a crash loses makes its member look newer.
     private static let saveInterval = Duration.seconds(20)
     private static let saveBurst = 8

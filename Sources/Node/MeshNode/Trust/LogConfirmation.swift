@@ -1,5 +1,5 @@
-import Ledger
 import AdminLog
+import Ledger
 import MeshBase
 
 /// A node's report of the admin log that it enforces, published as a machine fact.

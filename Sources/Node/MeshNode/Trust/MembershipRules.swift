@@ -68,7 +68,7 @@ struct MembershipRules: Sendable {
     }
 
     mutating func remember(_ delegation: IssuerDelegation) {
-        guard origins[delegation] == nil, origins.count < Members.memberLimit else { return }
+        guard origins[delegation] == nil, origins.count < Peering.memberLimit else { return }
         origins[delegation] = origin(of: delegation)
     }
 

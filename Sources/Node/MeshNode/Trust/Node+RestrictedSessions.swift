@@ -10,7 +10,7 @@ extension Node {
     /// Contacts the sender of a rejected hello, to pull its log.
     mutating func greetIfIsolated(_ hello: RejectedContact) {
         let now = context.now.boot
-        guard let peer = restricted.peerToGreet(hello, trust.rules, membership, at: now) else {
+        guard let peer = restricted.peerToGreet(hello, trust.rules, peering, at: now) else {
             return
         }
         // Members contact an invited node as soon as they have its join.
@@ -47,13 +47,13 @@ extension Node {
         } else {
             // The peer had claimed this member's tunnel key.
             trust.disconnect(tunnel.certificate.nodeID, &context)
-            membership.resetTunnel(with: member, &context)
+            peering.resetTunnel(with: member, &context)
         }
     }
 
     mutating func closeFinishedRestrictedSessions() {
         guard !restricted.tunnels.isEmpty else { return }
-        for key in restricted.finished(trust, membership, at: context.now.boot) {
+        for key in restricted.finished(trust, peering, at: context.now.boot) {
             closeRestrictedSession(key)
         }
     }
@@ -63,20 +63,18 @@ extension Node {
         trust.disconnect(tunnel.certificate.nodeID, &context)
         // Omitting the sessions from the forwarding table makes these actions unnecessary.
         var unused: [TunnelAction] = []
-        if guests.book.guests[key] == nil { membership.tunnels.removePeer(key, into: &unused) }
+        if guests.book.guests[key] == nil { peering.tunnels.removePeer(key, into: &unused) }
     }
 }
 
-extension Members {
+extension Peering {
     /// Starts the handshake with the sender of `welcome`, which is not a member.
     mutating func connectRestrictedTunnel(_ welcome: RejectedContact, _ context: inout StepContext)
     {
         let key = welcome.peer.staticKey
         configureTunnel(with: key, supporting: PacketSuites(rawValue: welcome.suites))
         tunnels.setEndpoint(key, welcome.address)
-        var results: [TunnelAction] = []
-        tunnels.connect(
-            key, isPathVerified: true, at: context.now, random: &context.random, into: &results)
+        let results = context.run { tunnels.connect(key, isPathVerified: true, &$0) }
         apply(results, &context)
     }
 }

@@ -15,7 +15,7 @@ struct RestrictedSessions: Sendable {
         var sending: TransportSession?
         var sessions: [TransportSession] = []
 
-        /// Reports the sessions again, now that `Members` knows the peer.
+        /// Reports the sessions again, now that `Peering` knows the peer.
         func handOver(_ context: inout StepContext) {
             let key = certificate.staticKey
             for session in sessions { context.emit(.tunnel(.installSession(key, session))) }
@@ -51,15 +51,15 @@ struct RestrictedSessions: Sendable {
 extension RestrictedSessions {
     /// Whether entries that this node lacks could let it accept the holder of `certificate`.
     private func mayPullLog(
-        from certificate: MembershipCertificate, _ rules: MembershipRules, _ membership: Members,
+        from certificate: MembershipCertificate, _ rules: MembershipRules, _ peering: Peering,
         at now: BootInstant
     ) -> Bool {
         let delegation = certificate.delegation
-        guard rules.status(of: certificate) != .revoked, !membership.isLeaving else { return false }
+        guard rules.status(of: certificate) != .revoked, !peering.isLeaving else { return false }
         if rules.isJoining { return true }
         // Any token holder can invent an invitation, so an established member ignores them.
         let isNewOrReturning =
-            membership.connected.isEmpty || now - startedAt < Members.discoveryTimeout
+            peering.connected.isEmpty || now - startedAt < Peering.discoveryTimeout
         return isNewOrReturning && rules.isInvitation(delegation)
             && rules.state.closings[.invitation(issuer: delegation.issuer)] == nil
     }
@@ -67,12 +67,12 @@ extension RestrictedSessions {
     /// Returns the certificate in a rejected hello, if its holder's log may have what this isolated
     /// node lacks.
     func peerToGreet(
-        _ hello: RejectedContact, _ rules: MembershipRules, _ membership: Members,
+        _ hello: RejectedContact, _ rules: MembershipRules, _ peering: Peering,
         at now: BootInstant
     ) -> MembershipCertificate? {
-        guard membership.connected.isEmpty,
+        guard peering.connected.isEmpty,
             let certificate = try? MembershipCertificate(decoding: hello.credential),
-            mayPullLog(from: certificate, rules, membership, at: now)
+            mayPullLog(from: certificate, rules, peering, at: now)
         else { return nil }
         return certificate
     }
@@ -81,14 +81,14 @@ extension RestrictedSessions {
     ///
     /// - Returns: whether a session was added, whose handshake the caller starts.
     mutating func open(
-        _ welcome: RejectedContact, _ rules: MembershipRules, _ membership: Members,
+        _ welcome: RejectedContact, _ rules: MembershipRules, _ peering: Peering,
         _ context: inout StepContext
     ) -> Bool {
         let (key, now) = (welcome.peer.staticKey, context.now.boot)
         guard let certificate = try? MembershipCertificate(decoding: welcome.credential),
-            mayPullLog(from: certificate, rules, membership, at: now), !welcome.address.isRelayed,
-            membership.known[certificate.nodeID] == nil, self.key(of: certificate.nodeID) == nil,
-            !membership.tunnels.contains(peer: key)
+            mayPullLog(from: certificate, rules, peering, at: now), !welcome.address.isRelayed,
+            peering.known[certificate.nodeID] == nil, self.key(of: certificate.nodeID) == nil,
+            !peering.tunnels.contains(peer: key)
         else { return false }
         guard tunnels.count < Self.limit,
             openings.spend(
@@ -172,10 +172,10 @@ extension RestrictedSessions {
     }
 
     /// Returns the keys of the sessions that have expired or have nothing left to pull.
-    func finished(_ trust: Trust, _ membership: Members, at now: BootInstant) -> [StaticPublicKey] {
+    func finished(_ trust: Trust, _ peering: Peering, at now: BootInstant) -> [StaticPublicKey] {
         tunnels.filter { _, tunnel in
             tunnel.endsAt <= now
-                || !mayPullLog(from: tunnel.certificate, trust.rules, membership, at: now)
+                || !mayPullLog(from: tunnel.certificate, trust.rules, peering, at: now)
                 || trust.log.isSynchronized(with: tunnel.certificate.nodeID)
         }.keys.sorted()
     }

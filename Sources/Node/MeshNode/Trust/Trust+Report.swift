@@ -1,5 +1,4 @@
 import AdminLog
-import ClusterPlan
 import Cryptography
 import Membership
 import MeshBase

@@ -1,5 +1,5 @@
-import Membership
 import AdminLog
+import Membership
 import MeshBase
 import NetAddress
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import DataPlane
 import MeshBase
 import NetAddress

@@ -61,21 +61,17 @@ struct SignalExchange: Sendable {
         slots.values.reduce(nextReview) { earlier($0, $1.deadline(pollInterval: pollInterval)) }
     }
 
-    mutating func timeout(
-        on node: inout DHTNode, at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
-    ) {
-        guard let deadline, deadline <= now.boot else { return }
-        selectPace(at: now.boot)
-        let epochs = epochsInUse(at: now.wall)
+    mutating func timeout(on node: inout DHTNode, _ context: inout DHTContext) {
+        guard let deadline, deadline <= context.now.boot else { return }
+        selectPace(at: context.now.boot)
+        let epochs = epochsInUse(at: context.now.wall)
         slots = slots.filter { epochs.contains($0.key) }
         for epoch in epochs {
             if slots[epoch] == nil {
                 slots[epoch] = SignalSlot(epoch: epoch, secret: secret, ownTag: ownTag)
             }
             slots[epoch]?.setOutgoing(outgoing?.payload)
-            slots[epoch]?.advance(
-                on: &node, pollInterval: pollInterval, at: now, random: &random, into: &actions)
+            slots[epoch]?.advance(on: &node, pollInterval: pollInterval, &context)
         }
     }
 

@@ -88,12 +88,12 @@ struct SignalSlot: Sendable {
 
     /// Starts the query that is due.
     mutating func advance(
-        on node: inout DHTNode, pollInterval: Duration, at now: Now, random: inout SeededGenerator,
-        into actions: inout [DHTAction]
+        on node: inout DHTNode, pollInterval: Duration, _ context: inout DHTContext
     ) {
+        let now = context.now
         guard let due = deadline(pollInterval: pollInterval), due <= now.boot else { return }
         if case .readyToWrite(let operation) = step {
-            return write(after: operation, on: &node, at: now, random: &random, into: &actions)
+            return write(after: operation, on: &node, &context)
         }
         let isLookup = nextLookup <= now.boot
         let isForWrite = needsWrite && nextWrite <= now.boot
@@ -101,8 +101,7 @@ struct SignalSlot: Sendable {
         lastPoll = now.boot
         guard
             let operation = node.watch(
-                keys.signer.publicKey, salt: keys.salt, newerThan: sequence, at: targets,
-                now: now.boot, random: &random, into: &actions)
+                keys.signer.publicKey, salt: keys.salt, newerThan: sequence, at: targets, &context)
         else {
             // Too many lookups are running.
             nextLookup = max(nextLookup, now.boot + .seconds(1))
@@ -123,26 +122,26 @@ struct SignalSlot: Sendable {
     }
 
     private mutating func write(
-        after operation: DHTOperation, on node: inout DHTNode, at now: Now,
-        random: inout SeededGenerator, into actions: inout [DHTAction]
+        after operation: DHTOperation, on node: inout DHTNode, _ context: inout DHTContext
     ) {
         step = .idle
         guard needsWrite, let outgoing else { return }
         writesLeft -= 1
         // Two writers of the same number would each take the other's value for their own.
-        let increment = Int64.random(in: 1...1_000, using: &random)
+        let increment = Int64.random(in: 1...1_000, using: &context.random)
         let (next, isExhausted) = max(sequence ?? 0, 0).addingReportingOverflow(increment)
         guard !isExhausted else { return writesLeft = 0 }
-        let version = max(UInt32(clamping: now.wall.seconds), stored.map { $0.version &+ 1 } ?? 0)
+        let version = max(
+            UInt32(clamping: context.now.wall.seconds), stored.map { $0.version &+ 1 } ?? 0)
         let own = Signal(tag: ownTag, version: version, payload: outgoing)
         let item = MutableItem(
             signing: RendezvousContent.seal(
-                plain: Signal.encode([own] + others), slot: slot, keys: keys, random: &random),
+                plain: Signal.encode([own] + others), slot: slot, keys: keys,
+                random: &context.random),
             with: keys.signer, salt: keys.salt,
-            sequence: max(next, now.wall.seconds * 1_000 + increment))
+            sequence: max(next, context.now.wall.seconds * 1_000 + increment))
         guard
-            node.put(
-                .mutable(item), after: operation, at: now.boot, random: &random, into: &actions)
+            node.put(.mutable(item), after: operation, &context)
         else { return }
         sequence = item.sequence
         stored = own

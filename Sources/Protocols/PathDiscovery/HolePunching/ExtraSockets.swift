@@ -51,18 +51,16 @@ struct ExtraSockets {
     ///
     /// - Returns: whether punching can start, because the external address is known or will not be
     ///   reported.
-    mutating func prepare(
-        for node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) -> Bool {
+    mutating func prepare(for node: NodeID, _ context: inout PathContext) -> Bool {
         if let socket = sockets[node] {
-            return socket.observed != nil || now - socket.openedAt >= Self.observationTime
+            return socket.observed != nil || context.now - socket.openedAt >= Self.observationTime
         }
-        guard sockets.count < Self.limit, let id = reserve(for: node, random: &random) else {
+        guard sockets.count < Self.limit, let id = reserve(for: node, random: &context.random)
+        else {
             return true
         }
-        sockets[node] = Socket(id: id, openedAt: now)
-        actions.append(.socket(.openSocket(id)))
+        sockets[node] = Socket(id: id, openedAt: context.now)
+        context.act(.socket(.openSocket(id)))
         return false
     }
 
@@ -101,21 +99,19 @@ struct ExtraSockets {
     }
 
     /// Replaces the peer's socket with a port guessing socket.
-    mutating func adopt(
-        _ id: UInt32, for node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
-        close(of: node, into: &actions)
-        sockets[node] = Socket(id: id, openedAt: now)
+    mutating func adopt(_ id: UInt32, for node: NodeID, _ context: inout PathContext) {
+        close(of: node, &context)
+        sockets[node] = Socket(id: id, openedAt: context.now)
     }
 
-    mutating func close(of node: NodeID, into actions: inout [PathAction]) {
+    mutating func close(of node: NodeID, _ context: inout PathContext) {
         guard let socket = sockets.removeValue(forKey: node) else { return }
-        close(socket.id, into: &actions)
+        close(socket.id, &context)
     }
 
-    mutating func close(_ id: UInt32, into actions: inout [PathAction]) {
+    mutating func close(_ id: UInt32, _ context: inout PathContext) {
         owners[id] = nil
-        actions.append(.socket(.closeSocket(id)))
+        context.act(.socket(.closeSocket(id)))
     }
 
     /// Whether a peer's socket has outlived the longest possible hole punching attempt.

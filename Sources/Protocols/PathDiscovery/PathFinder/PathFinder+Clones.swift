@@ -49,49 +49,42 @@ extension PathFinder {
     }
 
     /// Notifies `members` that this run has given up the identity, so that they drop its sessions.
-    package mutating func announceConcession(
-        to members: [NodeID], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    package mutating func announceConcession(to members: [NodeID], _ context: inout PathContext) {
         for address in members.compactMap({ peers[$0]?.selected }) {
-            sendClaim(
-                to: address, echo: .none, isConcession: true, at: now, random: &random,
-                into: &actions)
+            sendClaim(to: address, echo: .none, isConcession: true, &context)
         }
     }
 
     // MARK: - Sending
 
-    mutating func sendDueClaims(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
-        guard let due = clones.deadline, due <= now else { return }
-        if let end = clones.quietUntil, end <= now { clones.quietUntil = nil }
-        for (address, echo) in clones.takeDueClaims(at: now) {
-            sendClaim(to: address, echo: echo, at: now, random: &random, into: &actions)
+    mutating func sendDueClaims(_ context: inout PathContext) {
+        guard let due = clones.deadline, due <= context.now else { return }
+        if let end = clones.quietUntil, end <= context.now { clones.quietUntil = nil }
+        for (address, echo) in clones.takeDueClaims(at: context.now) {
+            sendClaim(to: address, echo: echo, &context)
         }
     }
 
     private mutating func sendClaim(
         to address: SocketAddress, echo: IdentityClaim.Stamp, isConcession: Bool = false,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
         let claim = IdentityClaim(
             node: localNode,
-            stamp: IdentityClaim.Stamp(bootNonce: configuration.bootNonce, instant: now),
-            echo: echo, isConcession: isConcession, rank: seniority.rank(at: now),
+            stamp: IdentityClaim.Stamp(bootNonce: configuration.bootNonce, instant: context.now),
+            echo: echo, isConcession: isConcession, rank: seniority.rank(at: context.now),
             hostname: configuration.hostname)
         let body = claim.encode(meshID: configuration.meshID, key: configuration.signingKey)
         sendCounted(
-            configuration.keys.sealContact(.claim, body, random: &random), to: address,
-            into: &actions)
+            configuration.keys.sealContact(.claim, body, random: &context.random), to: address,
+            &context)
     }
 
     private mutating func sendCounted(
-        _ datagram: [UInt8], to address: SocketAddress, into actions: inout [PathAction]
+        _ datagram: [UInt8], to address: SocketAddress, _ context: inout PathContext
     ) {
         sentBytes["identity claim", default: 0] += UInt64(datagram.count)
-        actions.append(.send(datagram, to: address))
+        context.act(.send(datagram, to: address))
     }
 
     // MARK: - Receiving
@@ -110,19 +103,18 @@ extension PathFinder {
     }
 
     mutating func receiveClaimRequest(
-        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ datagram: [UInt8], from source: SocketAddress, _ context: inout PathContext
     ) throws(PathDropReason) {
         guard configuration.keys.openContact(datagram)?.count == IdentityClaim.paddedSize else {
             throw .unauthenticated
         }
-        try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
-        sendClaim(to: source, echo: .none, at: now, random: &random, into: &actions)
+        try replayLimits.admitMessage(
+            datagram, from: source, at: context.now, random: &context.random)
+        sendClaim(to: source, echo: .none, &context)
     }
 
     mutating func receiveClaim(
-        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ datagram: [UInt8], from source: SocketAddress, _ context: inout PathContext
     ) throws(PathDropReason) {
         guard let body = configuration.keys.openContact(datagram),
             let claim = IdentityClaim.decode(
@@ -133,20 +125,21 @@ extension PathFinder {
             throw .ownMessage
         }
         guard !clones.hasConceded(claim.stamp.bootNonce) else { throw .replayed }
-        try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
+        try replayLimits.admitMessage(
+            datagram, from: source, at: context.now, random: &context.random)
         if claim.node == localNode {
-            handleClone(claim, from: source, at: now, random: &random, into: &actions)
+            handleClone(claim, from: source, &context)
         } else {
             // Two nodes that both started in isolation are then quiet at the same time.
-            if clones.retry != nil { _ = defersContact(from: source, at: now) }
-            forward(claim, datagram, from: source, into: &actions)
+            if clones.retry != nil { _ = defersContact(from: source, at: context.now) }
+            forward(claim, datagram, from: source, &context)
         }
     }
 
     private mutating func handleClone(
-        _ claim: IdentityClaim, from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ claim: IdentityClaim, from source: SocketAddress, _ context: inout PathContext
     ) {
+        let now = context.now
         let isFresh =
             claim.echo.bootNonce == configuration.bootNonce && claim.echo.instant <= now
             && now - claim.echo.instant < Self.echoLifetime
@@ -154,7 +147,7 @@ extension PathFinder {
             // A member forwards a claim to every clone. Responding to one that is meant for a third
             // clone would never end.
             guard claim.echo == .none, !claim.isConcession else { return }
-            sendClaim(to: source, echo: claim.stamp, at: now, random: &random, into: &actions)
+            sendClaim(to: source, echo: claim.stamp, &context)
             return
         }
         let clone = Clone(hostname: claim.hostname, address: source)
@@ -164,9 +157,7 @@ extension PathFinder {
         } else if (claim.rank, claim.stamp.bootNonce)
             > (seniority.rank(at: now), configuration.bootNonce)
         {
-            sendClaim(
-                to: source, echo: claim.stamp, isConcession: true, at: now, random: &random,
-                into: &actions)
+            sendClaim(to: source, echo: claim.stamp, isConcession: true, &context)
             clones.events.append(.outranked(by: clone))
         } else {
             clones.recordRival(claim.stamp, at: source, now: now)
@@ -178,13 +169,13 @@ extension PathFinder {
     /// Forwards a member's claim to the other addresses at which that member has been seen.
     private mutating func forward(
         _ claim: IdentityClaim, _ datagram: [UInt8], from source: SocketAddress,
-        into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
         let node = claim.node
         if let selected = peers[node]?.selected { clones.recordSighting(of: node, at: selected) }
         clones.recordSighting(of: node, at: source)
         let others = clones.addresses(of: node).filter { $0 != source }
-        for address in others { sendCounted(datagram, to: address, into: &actions) }
+        for address in others { sendCounted(datagram, to: address, &context) }
         if claim.isConcession, messages.hasAccepted(claim.stamp.bootNonce, of: node) {
             clones.recordConcession(of: claim.stamp.bootNonce)
             clones.events.append(.memberCopyConceded(node, elsewhere: others))
@@ -194,15 +185,14 @@ extension PathFinder {
     /// Requests claims from a member if the run that has just proved to be alive at `source` was
     /// replaced by another one before. A restart never brings a run back, so these are clones.
     mutating func requestClaimsIfReplaced(
-        _ bootNonce: UInt64, of node: NodeID, at source: SocketAddress,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ bootNonce: UInt64, of node: NodeID, at source: SocketAddress, _ context: inout PathContext
     ) {
         guard messages.wasReplaced(bootNonce, of: node) else { return }
         if let selected = peers[node]?.selected { clones.recordSighting(of: node, at: selected) }
         clones.recordSighting(of: node, at: source)
         let padding = [UInt8](repeating: 0, count: IdentityClaim.paddedSize)
         sendCounted(
-            configuration.keys.sealContact(.claimRequest, padding, random: &random), to: source,
-            into: &actions)
+            configuration.keys.sealContact(.claimRequest, padding, random: &context.random),
+            to: source, &context)
     }
 }

@@ -37,13 +37,12 @@ package enum JoinNotice: UInt8, Sendable, CaseIterable {
 
 /// First contact between nodes of which one cannot accept the other yet.
 extension PathFinder {
-    func report(_ contact: RejectedContact, _ kind: EnvelopeKind, into actions: inout [PathAction])
-    {
+    func report(_ contact: RejectedContact, _ kind: EnvelopeKind, _ context: inout PathContext) {
         guard clones.quietUntil == nil else { return }
         if kind == .hello {
-            actions.append(.helloRejected(contact))
+            context.act(.helloRejected(contact))
         } else if firstContact.target(of: contact.message.transaction) != nil {
-            actions.append(.welcomeRejected(contact))
+            context.act(.welcomeRejected(contact))
         }
     }
 
@@ -59,18 +58,17 @@ extension PathFinder {
 
     /// Responds to a hello with a datagram that is much smaller than the hello.
     package mutating func send(
-        _ notice: JoinNotice, for hello: RejectedContact, random: inout SeededGenerator,
-        into actions: inout [PathAction]
+        _ notice: JoinNotice, for hello: RejectedContact, _ context: inout PathContext
     ) {
         let body = hello.message.transaction + [notice.rawValue]
-        let datagram = configuration.keys.sealContact(.joinNotice, body, random: &random)
+        let datagram = configuration.keys.sealContact(.joinNotice, body, random: &context.random)
         sentBytes["join notice", default: 0] += UInt64(datagram.count)
-        actions.append(.send(datagram, to: hello.address))
+        context.act(.send(datagram, to: hello.address))
     }
 
-    mutating func receiveJoinNotice(
-        _ datagram: [UInt8], at now: BootInstant, into actions: inout [PathAction]
-    ) throws(PathDropReason) {
+    mutating func receiveJoinNotice(_ datagram: [UInt8], _ context: inout PathContext)
+        throws(PathDropReason)
+    {
         guard let body = configuration.keys.openContact(datagram) else { throw .unauthenticated }
         var reader = ByteReader(body)
         guard let transaction = try? reader.readBytes(ContactMessage.transactionCount),
@@ -79,8 +77,8 @@ extension PathFinder {
         guard firstContact.isJoining == (notice != .clusterExists),
             let target = firstContact.target(of: transaction)
         else { throw .unexpected }
-        if firstContact.isJoining { firstContact.record(notice, from: target, at: now) }
-        actions.append(.joinNotice(notice))
+        if firstContact.isJoining { firstContact.record(notice, from: target, at: context.now) }
+        context.act(.joinNotice(notice))
     }
 
     /// While this is set, the hellos to LAN addresses and to members that sent a notice continue
@@ -106,17 +104,12 @@ extension PathFinder {
     }
 
     /// Completes first contact with a node that has become a member since it sent `welcome`.
-    package mutating func accept(
-        _ welcome: RejectedContact, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    package mutating func accept(_ welcome: RejectedContact, _ context: inout PathContext) {
         guard peers[welcome.peer.node] != nil else { return }
         if let target = firstContact.target(of: welcome.message.transaction) {
             firstContact.remove(target)
         }
         let peer = PeerCredential(node: welcome.peer.node, staticKey: welcome.peer.staticKey)
-        apply(
-            welcome.message, of: peer, from: welcome.address, roundTrip: nil, at: now,
-            random: &random, into: &actions)
+        apply(welcome.message, of: peer, from: welcome.address, roundTrip: nil, &context)
     }
 }

@@ -13,7 +13,7 @@ extension PathFinder {
     /// - Parameter endpoints: where other nodes may reach this one, likeliest first.
     package mutating func setDiscovered(
         _ external: SocketAddress?, hasRandomPorts: Bool, endpoints: [SocketAddress],
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
         let others = endpoints.filter { $0 != external && $0.isUsableCandidate }
         meetings.endpoints = Array(
@@ -25,9 +25,9 @@ extension PathFinder {
         let isKnown = localEndpoints.observed.contains { $0.ip == external?.ip }
         if former != nil, former?.ip != external?.ip { inbound.forgetProof() }
         if former == nil || former?.ip == external?.ip || isKnown {
-            repeatPunchRequests(at: now, into: &actions)
+            repeatPunchRequests(&context)
         } else {
-            defaultRouteChanged(at: now, random: &random, into: &actions)
+            defaultRouteChanged(&context)
         }
     }
 
@@ -61,14 +61,13 @@ extension PathFinder {
     ///
     /// - Parameter members: the online members that lack a path to this node although it is needed.
     package mutating func requestMeetings(
-        seeking members: Set<NodeID>, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
+        seeking members: Set<NodeID>, _ context: inout PathContext
     ) {
-        for node in meetings.running.keys.sorted() { abandonMeeting(with: node, into: &actions) }
-        meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
+        for node in meetings.running.keys.sorted() { abandonMeeting(with: node, &context) }
+        meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &context.random)
         meetings.history.expectReplies(
-            seeking: members, isAlone: outsideRelays(at: now).isEmpty, at: now)
-        actions.append(.signal(ownRequest))
+            seeking: members, isAlone: outsideRelays(at: context.now).isEmpty, at: context.now)
+        context.act(.signal(ownRequest))
     }
 
     private var ownRequest: MeetingRequest {
@@ -77,8 +76,7 @@ extension PathFinder {
 
     /// Handles another node's request. It proves only that its writer knows a discovery secret.
     package mutating func receive(
-        _ received: MeetingRequest, isUnderRotatedSecret: Bool, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ received: MeetingRequest, isUnderRotatedSecret: Bool, _ context: inout PathContext
     ) {
         var request = received
         request.endpoints.removeAll { isRoutedThroughMesh($0) || localEndpoints.local.contains($0) }
@@ -87,28 +85,26 @@ extension PathFinder {
             return
         }
         if meetings.attemptID == 0 {
-            meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &random)
+            meetings.attemptID = UInt32.random(in: 1...UInt32.max, using: &context.random)
         }
         let allowance = MeetingHistory.Allowance(
             isUnderRotatedSecret: isUnderRotatedSecret,
             isHopeless: request.hasRandomPorts && localEndpoints.hasRandomPorts)
         switch meetings.history.record(
             request, ownAttempt: meetings.attemptID, allowance: allowance,
-            at: now)
+            at: context.now)
         {
         case .outdated:
             break
         case .sameAttempt:
-            meetings.running[node]?.update(request, ownAttempt: meetings.attemptID, at: now)
+            meetings.running[node]?.update(request, ownAttempt: meetings.attemptID, at: context.now)
         case .newAttempt:
-            beginMeeting(request, at: now, random: &random, into: &actions)
+            beginMeeting(request, &context)
         }
     }
 
-    private mutating func beginMeeting(
-        _ request: MeetingRequest, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    private mutating func beginMeeting(_ request: MeetingRequest, _ context: inout PathContext) {
+        let now = context.now
         let node = request.node
         for replaced in [node, meetings.running[node] == nil ? meetings.expendable : nil] {
             guard let replaced, let meeting = meetings.running[replaced] else { continue }
@@ -117,37 +113,36 @@ extension PathFinder {
                 meetings.history.chargeFailure(
                     of: replaced, hasGuessed: meeting.isGuessingPorts, at: now)
             }
-            abandonMeeting(with: replaced, into: &actions)
+            abandonMeeting(with: replaced, &context)
         }
         guard meetings.running.count < MeetingRequest.replyLimit,
             meetings.history.admitMeeting(with: node, at: now)
         else { return }
         // The node may be asking for another one, or its address may have changed.
         let path = peers[node]?.selected
-        if let path { probe(node, at: path, now: now, random: &random, into: &actions) }
+        if let path { probe(node, at: path, &context) }
         meetings.running[node] = Meeting(
             request, own: ownRequest, canOpenSockets: configuration.canOpenSockets,
             failures: meetings.history.failureCount(with: node),
             delay: hasUsablePath(to: node, at: now) ? Meetings.verificationTime : .zero, at: now)
     }
 
-    private mutating func abandonMeeting(with node: NodeID, into actions: inout [PathAction]) {
+    private mutating func abandonMeeting(with node: NodeID, _ context: inout PathContext) {
         for id in meetings.running.removeValue(forKey: node)?.sockets ?? [] {
-            extraSockets.close(id, into: &actions)
+            extraSockets.close(id, &context)
         }
     }
 
     // MARK: - Timers
 
-    mutating func advanceMeetings(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
+    mutating func advanceMeetings(_ context: inout PathContext) {
+        let now = context.now
         guard let due = meetings.deadline, due <= now else { return }
         for node in meetings.running.filter({ $1.nextStep <= now }).keys.sorted() {
-            advanceMeeting(with: node, at: now, random: &random, into: &actions)
+            advanceMeeting(with: node, &context)
         }
         for node in meetings.arrivals.filter({ $1.nextCheck <= now }).keys.sorted() {
-            checkArrival(of: node, at: now, into: &actions)
+            checkArrival(of: node, &context)
         }
         guard let retry = meetings.nextRetry, retry <= now else { return }
         let unreached = meetings.history.unreached(at: now).map(\.node)
@@ -156,19 +151,17 @@ extension PathFinder {
             if hasUsablePath(to: node, at: now) { meetings.history.recordSuccess(with: node) }
             let steps = meetings.history.endpoints(of: node).filter { !$0.ip.isInternal }
                 .map { MeetingAction.knock($0) }
-            execute(steps, meeting: node, at: now, random: &random, into: &actions)
+            execute(steps, meeting: node, &context)
         }
     }
 
-    private mutating func advanceMeeting(
-        with node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    private mutating func advanceMeeting(with node: NodeID, _ context: inout PathContext) {
+        let now = context.now
         guard var meeting = meetings.running[node] else { return }
         let acceptsRelay = !meetings.needDirectPaths.contains(node)
         if hasResponded(node, since: meeting.startedAt, acceptsRelay: acceptsRelay) {
             meetings.history.recordSuccess(with: node)
-            return abandonMeeting(with: node, into: &actions)
+            return abandonMeeting(with: node, &context)
         }
         let yields =
             meeting.hasHadTurn(at: now) && meetings.running.values.contains(where: \.awaitsTurn)
@@ -177,13 +170,13 @@ extension PathFinder {
                 meeting.isAnswered ? meeting.failure : nil, with: node,
                 hasGuessed: meeting.isGuessingPorts, at: now)
             meetings.nextRetry = meetings.nextRetry ?? now + Meetings.retryInterval
-            return abandonMeeting(with: node, into: &actions)
+            return abandonMeeting(with: node, &context)
         }
         let mayGuess =
             guessing.peer == nil && !meetings.running.values.contains(where: \.isGuessingPorts)
-        let steps = meeting.advance(mayGuess: mayGuess, at: now, random: &random)
+        let steps = meeting.advance(mayGuess: mayGuess, at: now, random: &context.random)
         meetings.running[node] = meeting
-        execute(steps, meeting: node, at: now, random: &random, into: &actions)
+        execute(steps, meeting: node, &context)
     }
 
     private func hasResponded(_ node: NodeID, since time: BootInstant, acceptsRelay: Bool) -> Bool {
@@ -193,45 +186,44 @@ extension PathFinder {
     }
 
     private mutating func execute(
-        _ steps: [MeetingAction], meeting node: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ steps: [MeetingAction], meeting node: NodeID, _ context: inout PathContext
     ) {
         for step in steps {
             switch step {
             case .knock(let target, let socket, let isOpener):
-                inbound.recordContact(with: target.ip, at: now)
-                let datagram = knock(for: node, random: &random)
+                inbound.recordContact(with: target.ip, at: context.now)
+                let datagram = knock(for: node, random: &context.random)
                 let hops = isOpener ? HolePunching.openerTTL : nil
                 if let socket {
-                    actions.append(.socket(.send(datagram, socket: socket, to: target, hops: hops)))
+                    context.act(.socket(.send(datagram, socket: socket, to: target, hops: hops)))
                 } else if let hops {
-                    actions.append(.sendWithTTL(datagram, to: target, hops: hops))
+                    context.act(.sendWithTTL(datagram, to: target, hops: hops))
                 } else {
-                    actions.append(.send(datagram, to: target))
+                    context.act(.send(datagram, to: target))
                 }
             case .openSockets(let count):
                 for _ in 0..<count {
-                    guard let id = extraSockets.reserve(for: node, random: &random) else {
+                    guard let id = extraSockets.reserve(for: node, random: &context.random) else {
                         continue
                     }
                     meetings.running[node]?.addSocket(id)
-                    actions.append(.socket(.openSocket(id)))
+                    context.act(.socket(.openSocket(id)))
                 }
             case .reply:
-                actions.append(.signal(ownRequest))
+                context.act(.signal(ownRequest))
             }
         }
     }
 
     /// - Returns: whether the socket belongs to a meeting.
-    mutating func recordMeetingSocket(
-        _ id: UInt32, port: UInt16, at now: BootInstant, into actions: inout [PathAction]
-    ) -> Bool {
+    mutating func recordMeetingSocket(_ id: UInt32, port: UInt16, _ context: inout PathContext)
+        -> Bool
+    {
         guard let node = meetings.running.first(where: { $1.sockets.contains(id) })?.key else {
             return false
         }
-        meetings.running[node]?.recordOpen(id, port: port, at: now)
-        if meetings.running[node]?.needsExternalPort == true { actions.append(.observeSocket(id)) }
+        meetings.running[node]?.recordOpen(id, port: port, at: context.now)
+        if meetings.running[node]?.needsExternalPort == true { context.act(.observeSocket(id)) }
         return true
     }
 
@@ -282,25 +274,24 @@ extension PathFinder {
     }
 
     /// Closes the sockets that no datagram has arrived on, and hands the one that works to its peer.
-    private mutating func checkArrival(
-        of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
-        meetings.arrivals[node]?.nextCheck = now + Meetings.arrivalCheckInterval
+    private mutating func checkArrival(of node: NodeID, _ context: inout PathContext) {
+        meetings.arrivals[node]?.nextCheck = context.now + Meetings.arrivalCheckInterval
         guard let arrival = meetings.arrivals[node] else { return }
         let isConnected = hasResponded(node, since: arrival.startedAt, acceptsRelay: false)
-        let isOver = isConnected || now - arrival.startedAt >= Meetings.arrivalLifetime
+        let isOver = isConnected || context.now - arrival.startedAt >= Meetings.arrivalLifetime
         let paths = isOver ? [unrelayedAddress(of: node)].compactMap(\.self) : arrival.sources
         let used = paths.compactMap(extraSockets.socket(of:)).filter(arrival.sockets.contains)
         // The event that names a flow's socket can arrive after the flow's first datagram.
         guard isOver || !used.isEmpty || !paths.contains(where: \.isExtraSocket) else { return }
         for id in arrival.sockets where !used.contains(id) {
-            extraSockets.close(id, into: &actions)
+            extraSockets.close(id, &context)
         }
         meetings.arrivals[node]?.sockets.removeAll { !used.contains($0) }
         guard isOver else { return }
         meetings.arrivals[node] = nil
-        for id in used { extraSockets.adopt(id, for: node, at: now, into: &actions) }
+        for id in used { extraSockets.adopt(id, for: node, &context) }
         guard !isConnected else { return meetings.history.recordSuccess(with: node) }
-        meetings.history.recordFailure(nil, with: node, hasGuessed: arrival.hasGuessed, at: now)
+        meetings.history.recordFailure(
+            nil, with: node, hasGuessed: arrival.hasGuessed, at: context.now)
     }
 }

@@ -20,13 +20,13 @@ extension PathFinder {
     }
 
     /// Tentatively adds a peer that presented a certificate, until it is admitted or evicted.
-    mutating func addUnadmittedPeer(
-        _ credential: PeerCredential, into actions: inout [PathAction]
-    ) throws(PathDropReason) {
+    mutating func addUnadmittedPeer(_ credential: PeerCredential, _ context: inout PathContext)
+        throws(PathDropReason)
+    {
         if addPeer(credential) {
             unadmittedPeers.append(credential.node)
             if unadmittedPeers.count > Self.unadmittedPeerLimit {
-                remove(unadmittedPeers.removeFirst(), into: &actions)
+                remove(unadmittedPeers.removeFirst(), &context)
             }
         }
         guard messages.hasKey(with: credential.node, configuration) else { throw .unauthenticated }
@@ -42,24 +42,24 @@ extension PathFinder {
     }
 
     /// Removes a member and closes its sockets and channels.
-    package mutating func remove(_ node: NodeID, into actions: inout [PathAction]) {
-        extraSockets.close(of: node, into: &actions)
+    package mutating func remove(_ node: NodeID, _ context: inout PathContext) {
+        extraSockets.close(of: node, &context)
         unadmittedPeers.removeAll { $0 == node }
         peers[node] = nil
         absent.remove(node)
         messages.remove(node)
         punching.remove(node)
         guessing.remove(node)
-        removeChannelPaths(relayClient.remove(node), into: &actions)
+        removeChannelPaths(relayClient.remove(node), &context)
     }
 
     /// Replaces the certificate verifier, for example after a revocation. Removes the peers that
     /// were not admitted, because only the previous verifier has accepted them.
     package mutating func setVerifier(
-        _ verify: @escaping @Sendable ([UInt8]) -> PeerCredential?, into actions: inout [PathAction]
+        _ verify: @escaping @Sendable ([UInt8]) -> PeerCredential?, _ context: inout PathContext
     ) {
         configuration.verifyCredential = verify
-        for node in unadmittedPeers { remove(node, into: &actions) }
+        for node in unadmittedPeers { remove(node, &context) }
     }
 
     /// Replaces the certificate that this node presents.
@@ -73,19 +73,17 @@ extension PathFinder {
     }
 
     /// Replaces this node's capabilities, and announces them with a hello on every selected path.
-    package mutating func setCapabilities(
-        _ capabilities: UInt32, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    package mutating func setCapabilities(_ capabilities: UInt32, _ context: inout PathContext) {
         guard capabilities != configuration.capabilities else { return }
         configuration.capabilities = capabilities
         if capabilities & PathCapability.relays == 0, !relayServer.channels.isEmpty {
             relayServer = RelayServer()
-            actions.append(.channelsChanged)
+            context.act(.channelsChanged)
         }
         for address in peers.values.compactMap(\.selected).sorted() {
             // A hello that is already on its way has the previous capabilities.
             firstContact.remove(address)
-            retryHello(to: address, at: now)
+            retryHello(to: address, at: context.now)
         }
     }
 
@@ -180,14 +178,12 @@ extension PathFinder {
         _ = firstContact.add(address, source: .member, at: now)
     }
 
-    mutating func sendHello(
-        to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    mutating func sendHello(to address: SocketAddress, _ context: inout PathContext) {
+        let now = context.now
         let metered = meteredEnd(of: address, at: now)
         guard
             let transaction = firstContact.nextHello(
-                to: address, metered: metered, at: now, random: &random),
+                to: address, metered: metered, at: now, random: &context.random),
             // A hub's token lists the hub. The address stays a target, because it may move.
             !localEndpoints.local.contains(address)
         else { return }
@@ -195,13 +191,13 @@ extension PathFinder {
         let count = firstContact.helloCount(of: address)
         let isUnanswered = count > Self.hellosBeforeAlternatives
         for path in [address] + (isUnanswered ? failoverPaths(to: address, at: now) : []) {
-            sendContact(.hello, transaction, to: path, random: &random, into: &actions)
+            sendContact(.hello, transaction, to: path, &context)
         }
         guard isUnanswered, configured.contains(address),
             count <= Self.hellosWithLookups
                 || !peers.values.contains(where: { $0.hasUsablePath(at: now) })
         else { return }
-        actions.append(.resolveConfigured)
+        context.act(.resolveConfigured)
     }
 
     /// A node that members ignore, such as a revoked one, never stops greeting its configured peers.
@@ -230,36 +226,33 @@ extension PathFinder {
 
     /// Records the address that a member reports for this node.
     mutating func recordObserved(
-        _ address: SocketAddress, by node: NodeID, at location: SocketAddress, now: BootInstant,
-        into actions: inout [PathAction]
+        _ address: SocketAddress, by node: NodeID, at location: SocketAddress,
+        _ context: inout PathContext
     ) {
-        recordUplinkResponse(from: location, at: now)
+        recordUplinkResponse(from: location, at: context.now)
         guard !otherTunnels.contains(location) else { return }
         if localEndpoints.record(address, seenBy: node, at: location) {
-            repeatPunchRequests(at: now, into: &actions)
+            repeatPunchRequests(&context)
         }
     }
 
     /// Sets the external addresses that are forwarded to this node.
-    package mutating func setAdvertised(
-        _ addresses: [SocketAddress], at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    package mutating func setAdvertised(_ addresses: [SocketAddress], _ context: inout PathContext)
+    {
         guard addresses != localEndpoints.advertised else { return }
         localEndpoints.advertised = addresses
-        if !addresses.isEmpty { repeatPunchRequests(at: now, into: &actions) }
+        if !addresses.isEmpty { repeatPunchRequests(&context) }
     }
 
     /// Restarts hole punching after an address change, since peers are opening their NATs for the
     /// old address.
-    mutating func repeatPunchRequests(
-        at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    mutating func repeatPunchRequests(_ context: inout PathContext) {
         for node in peers.keys.sorted() {
-            guard let peer = peers[node], peer.keepAliveUntil > now else { continue }
+            guard let peer = peers[node], peer.keepAliveUntil > context.now else { continue }
             // The probes already sent have left conflicting NAT entries for the extra socket, too.
-            if punching.cancel(node) { extraSockets.close(of: node, into: &actions) }
+            if punching.cancel(node) { extraSockets.close(of: node, &context) }
             punching.allowAttempt(with: node)
-            peers[node]?.check(by: now)
+            peers[node]?.check(by: context.now)
         }
     }
 

@@ -43,35 +43,34 @@ extension PathFinder {
             && peer.isUsable(flow.address, at: now)
     }
 
-    mutating func sendNATKeepalive(at now: BootInstant, into actions: inout [PathAction]) {
-        guard let flow = relayFlow, flow.nextKeepalive <= now else { return }
-        guard isInUse(flow, at: now) else { return relayFlow = nil }
-        relayFlow?.nextKeepalive = now + RelayFlow.interval
-        send(flow.keepalive, to: flow.address, into: &actions)
+    mutating func sendNATKeepalive(_ context: inout PathContext) {
+        guard let flow = relayFlow, flow.nextKeepalive <= context.now else { return }
+        guard isInUse(flow, at: context.now) else { return relayFlow = nil }
+        relayFlow?.nextKeepalive = context.now + RelayFlow.interval
+        send(flow.keepalive, to: flow.address, &context)
     }
 
     mutating func receive(
-        _ keepalive: NATKeepalive, from source: SocketAddress, at now: BootInstant,
-        into actions: inout [PathAction]
+        _ keepalive: NATKeepalive, from source: SocketAddress, _ context: inout PathContext
     ) throws(PathDropReason) {
         if keepalive.kind == .flowChanged {
             guard let flow = relayFlow, flow.keepalive.flow == keepalive.flow else {
                 throw .unexpected
             }
-            return verify(flow.relay, at: now)
+            return verify(flow.relay, at: context.now)
         }
         guard
             keepalive != NATKeepalive(from: source, to: configuration.bootNonce, configuration.keys)
         else { return }
         var response = keepalive
         response.kind = .flowChanged
-        send(response, to: source, into: &actions)
+        send(response, to: source, &context)
     }
 
     private mutating func send(
-        _ keepalive: NATKeepalive, to address: SocketAddress, into actions: inout [PathAction]
+        _ keepalive: NATKeepalive, to address: SocketAddress, _ context: inout PathContext
     ) {
         sentBytes["NAT keepalive", default: 0] += UInt64(NATKeepalive.count)
-        actions.append(.send(keepalive.encode(configuration.keys), to: address))
+        context.act(.send(keepalive.encode(configuration.keys), to: address))
     }
 }

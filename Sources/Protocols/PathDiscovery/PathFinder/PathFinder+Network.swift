@@ -16,13 +16,10 @@ extension PathFinder {
     }
 
     /// Handles a change of this machine's local addresses.
-    package mutating func networkChanged(
-        local: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    package mutating func networkChanged(local: [SocketAddress], _ context: inout PathContext) {
         guard local != localEndpoints.local else { return }
         localEndpoints.local = local
-        defaultRouteChanged(at: now, random: &random, into: &actions)
+        defaultRouteChanged(&context)
     }
 
     /// Gives filtered paths a new chance, because this machine may be on another network.
@@ -31,19 +28,16 @@ extension PathFinder {
     }
 
     /// Handles a change of the default route, which invalidates the observed addresses.
-    package mutating func defaultRouteChanged(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
+    package mutating func defaultRouteChanged(_ context: inout PathContext) {
         localEndpoints.forgetObserved()
         inbound.forgetProof()
-        revalidateAllPaths(at: now, random: &random, into: &actions)
+        revalidateAllPaths(&context)
     }
 
     /// Probes every usable path to each needed member, and retries everything that had failed.
-    mutating func revalidateAllPaths(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
-        endGuessing(at: now, into: &actions)
+    mutating func revalidateAllPaths(_ context: inout PathContext) {
+        let now = context.now
+        endGuessing(&context)
         guessing.forgetHistory()
         for node in peers.keys.sorted() {
             guard let peer = peers[node], peer.isNeeded(at: now) else { continue }
@@ -55,7 +49,7 @@ extension PathFinder {
             // A local address may be gone, or may now be the one that the route selects.
             let usable = peer.paths.keys.filter { peer.isUsable($0, at: now) }
             for address in Set(usable + usable.map(\.routed)).sorted() {
-                probe(node, at: address, now: now, random: &random, into: &actions)
+                probe(node, at: address, &context)
             }
         }
         firstContact.retryNow(at: now)

@@ -13,30 +13,28 @@ extension PathFinder {
     /// The check interval while only the peer is using its extra socket.
     private static let socketInterval = Duration.seconds(30)
 
-    mutating func maintainPaths(
-        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    mutating func maintainPaths(to node: NodeID, _ context: inout PathContext) {
+        let now = context.now
         guard let keepAliveUntil = peers[node]?.keepAliveUntil else { return }
         guard keepAliveUntil > now else {
-            rest(node, at: now, into: &actions)
+            rest(node, &context)
             return
         }
-        expireProbes(to: node, at: now, into: &actions)
+        expireProbes(to: node, &context)
         if peers[node]?.hasUsablePath(at: now) == false { checkStreamsIfIdle(at: now) }
-        closeExpiredSocket(of: node, at: now, into: &actions)
-        selectPath(to: node, at: now, into: &actions)
+        closeExpiredSocket(of: node, &context)
+        selectPath(to: node, &context)
         let due = probeTimes(of: node, at: now).compactMap { $0.due <= now ? $0.address : nil }
         for address in due.sorted() {
-            probe(node, at: address, now: now, random: &random, into: &actions)
+            probe(node, at: address, &context)
         }
-        sendProofs(to: node, at: now, random: &random, into: &actions)
+        sendProofs(to: node, &context)
         if peers[node]?.isProbingStalePath(at: now) == false, !expectsOnLinkPath(to: node, at: now),
             !isAbsent(node) || peers[node]?.hasUsablePath(at: now) == true
         {
-            requestRelays(to: node, at: now, random: &random, into: &actions)
+            requestRelays(to: node, &context)
             beginGuessing(with: node, at: now)
-            beginPunching(to: node, at: now, random: &random, into: &actions)
+            beginPunching(to: node, &context)
         }
         let proofs = peers[node]?.proofTimes(at: now) ?? []
         let nextProbe = (probeTimes(of: node, at: now) + proofs).map(\.due).min()
@@ -94,32 +92,28 @@ extension PathFinder {
     }
 
     /// Stops path maintenance for a member that is no longer needed.
-    private mutating func rest(
-        _ node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    private mutating func rest(_ node: NodeID, _ context: inout PathContext) {
         punching.cancel(node)
-        guard extraSockets.hasSocket(for: node), peers[node]?.usesExtraSocket(at: now) == true
+        guard extraSockets.hasSocket(for: node),
+            peers[node]?.usesExtraSocket(at: context.now) == true
         else {
             peers[node]?.nextCheck = nil
-            extraSockets.close(of: node, into: &actions)
+            extraSockets.close(of: node, &context)
             return
         }
-        peers[node]?.nextCheck = now + Self.socketInterval
+        peers[node]?.nextCheck = context.now + Self.socketInterval
     }
 
     /// Closes a member's extra socket after a failed hole punching attempt.
-    private mutating func closeExpiredSocket(
-        of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
-        guard extraSockets.isExpired(of: node, at: now), !punching.isUnderWay(with: node),
-            peers[node]?.usesExtraSocket(at: now) == false
+    private mutating func closeExpiredSocket(of node: NodeID, _ context: inout PathContext) {
+        guard extraSockets.isExpired(of: node, at: context.now), !punching.isUnderWay(with: node),
+            peers[node]?.usesExtraSocket(at: context.now) == false
         else { return }
-        extraSockets.close(of: node, into: &actions)
+        extraSockets.close(of: node, &context)
     }
 
-    private mutating func expireProbes(
-        to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    private mutating func expireProbes(to node: NodeID, _ context: inout PathContext) {
+        let now = context.now
         let selected = peers[node]?.selected
         let grace = grace(for: node, at: now)
         let minimumTimeout =
@@ -131,9 +125,9 @@ extension PathFinder {
         for address in affected?.sorted() ?? [] {
             peers[node]?.paths[address]?.minimumTimeout = minimumTimeout
             guard peers[node]?.paths[address]?.expireProbes(at: now) == true else { continue }
-            if address == selected { actions.append(.pathBroke(node)) }
+            if address == selected { context.act(.pathBroke(node)) }
             if address.isStream { streams.pathBroke(on: address, at: now) }
-            if !address.isRelayed { relayPathBroke(to: node, at: now, into: &actions) }
+            if !address.isRelayed { relayPathBroke(to: node, &context) }
             guard address.isDirect,
                 // A relay may have been selected already when the path began to lose probes.
                 address == selected || selected?.isDirect == false
@@ -156,78 +150,75 @@ extension PathFinder {
     ///
     /// - Parameter hops: the TTL; `nil` for the default.
     mutating func probe(
-        _ node: NodeID, at address: SocketAddress, hops: UInt8? = nil, now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ node: NodeID, at address: SocketAddress, hops: UInt8? = nil, _ context: inout PathContext
     ) {
-        peers[node]?.addPath(address, at: now)
+        peers[node]?.addPath(address, at: context.now)
         guard peers[node]?.paths[address] != nil else { return }
-        let id = random.next()
-        peers[node]?.paths[address]?.recordProbe(id, at: now)
-        send(.ping(id: id), to: node, at: address, hops: hops, random: &random, into: &actions)
+        let id = context.random.next()
+        peers[node]?.paths[address]?.recordProbe(id, at: context.now)
+        send(.ping(id: id), to: node, at: address, hops: hops, &context)
     }
 
     /// Makes a path live after a response to something other than its own probes.
     mutating func validatePath(
-        to node: NodeID, at address: SocketAddress, roundTrip: Duration? = nil, now: BootInstant,
-        into actions: inout [PathAction]
+        to node: NodeID, at address: SocketAddress, roundTrip: Duration? = nil,
+        _ context: inout PathContext
     ) {
-        peers[node]?.addPath(address, at: now)
-        peers[node]?.paths[address]?.validate(at: now, roundTrip: roundTrip)
-        selectPath(to: node, at: now, into: &actions)
+        peers[node]?.addPath(address, at: context.now)
+        peers[node]?.paths[address]?.validate(at: context.now, roundTrip: roundTrip)
+        selectPath(to: node, &context)
     }
 
     // MARK: - Selection
 
-    mutating func selectPath(
-        to node: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
-        markDetours(of: node, at: now)
-        guard let best = peers[node]?.bestPath(at: now) else {
-            return selectUnrelayedPath(to: node, into: &actions)
+    mutating func selectPath(to node: NodeID, _ context: inout PathContext) {
+        markDetours(of: node, at: context.now)
+        guard let best = peers[node]?.bestPath(at: context.now) else {
+            return selectUnrelayedPath(to: node, &context)
         }
-        select(best.address, best.reason, for: node, at: now, into: &actions)
+        select(best.address, best.reason, for: node, &context)
     }
 
     private mutating func select(
-        _ address: SocketAddress, _ reason: PathReason, for node: NodeID, at now: BootInstant,
-        into actions: inout [PathAction]
+        _ address: SocketAddress, _ reason: PathReason, for node: NodeID,
+        _ context: inout PathContext
     ) {
         let former = peers[node]?.selected
         if former != address || reason != .kept { peers[node]?.reason = reason }
         if let former, former.isDirect, !address.isDirect, !isLocal(remote(of: former)),
-            peers[node]?.isActive(at: now) == true
+            peers[node]?.isActive(at: context.now) == true
         {
-            peers[node]?.fallbacks.record(at: now)
+            peers[node]?.fallbacks.record(at: context.now)
         }
         if former != address {
             peers[node]?.selected = address
             peers[node]?.relaySource = nil
-            actions.append(.selected(node, address))
+            context.act(.selected(node, address))
         }
-        selectUnrelayedPath(to: node, into: &actions)
+        selectUnrelayedPath(to: node, &context)
     }
 
     // MARK: - Received packets
 
     /// Handles an authenticated packet from the member at `address`.
     package mutating func recordPacket(
-        of node: NodeID, from address: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        of node: NodeID, from address: SocketAddress, _ context: inout PathContext
     ) {
+        let now = context.now
         let isFollower = localNode > node
         let action = peers[node]?.recordPacket(from: address, isFollower: isFollower, at: now)
         switch action {
         case .select(let reason):
-            select(address, reason, for: node, at: now, into: &actions)
+            select(address, reason, for: node, &context)
         case .probe:
-            probe(node, at: address, now: now, random: &random, into: &actions)
+            probe(node, at: address, &context)
         case .revalidate(let addresses):
             // An invited node has a tunnel before it can respond to probes.
             if !hasProvenKey(node), peers[node]?.hasUsablePath(at: now) == false {
-                select(address, .unvalidated, for: node, at: now, into: &actions)
+                select(address, .unvalidated, for: node, &context)
             }
             for address in addresses {
-                probe(node, at: address, now: now, random: &random, into: &actions)
+                probe(node, at: address, &context)
             }
             keepAlive(node, candidates: [], for: Self.peerKeepaliveWindow, at: now)
             peers[node]?.check(by: now + Self.fastCheckInterval)
@@ -292,9 +283,9 @@ extension PathFinder {
     /// either side may expire the flow, and only members with live flows could help to punch a new
     /// hole. A metered member's keepalives replace most of this node's probes.
     mutating func handleKeepalive(
-        of node: NodeID, at address: SocketAddress, now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        of node: NodeID, at address: SocketAddress, _ context: inout PathContext
     ) {
+        let now = context.now
         peers[node]?.expectProbes(until: now + Self.peerKeepaliveWindow)
         if isMetered(node), peers[node]?.selected == address, address.isDirect {
             peers[node]?.paths[address]?.postponeProbe(at: now)
@@ -306,7 +297,7 @@ extension PathFinder {
             peer.timeSinceProbe(of: address, at: now) > .milliseconds(90)
         else { return }
         keepAlive(node, candidates: [], for: Self.validationWindow, at: now)
-        probe(node, at: address, now: now, random: &random, into: &actions)
+        probe(node, at: address, &context)
     }
 
     /// Whether to maintain the paths to a member only because that member does. Two nodes that both

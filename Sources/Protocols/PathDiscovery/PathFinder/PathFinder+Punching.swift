@@ -7,22 +7,20 @@ import NetAddress
 extension PathFinder {
     // MARK: - Punching
 
-    mutating func beginPunching(
-        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    mutating func beginPunching(to node: NodeID, _ context: inout PathContext) {
+        let now = context.now
         guard guessing.peer != node, streams.transport == .auto, let peer = peers[node],
             punching.mayBegin(with: node, peer, at: now), isWorthPunching(to: node, at: now)
         else { return }
         guard
             !configuration.canOpenSockets || !punching.needsExtraSocket(for: node)
-                || extraSockets.prepare(for: node, at: now, random: &random, into: &actions)
+                || extraSockets.prepare(for: node, &context)
         else {
             peers[node]?.nextCheck = now + Self.socketCheckInterval
             return
         }
         let steps = punching.begin(with: node, peer, at: now)
-        execute(steps, with: node, at: now, random: &random, into: &actions)
+        execute(steps, with: node, &context)
     }
 
     /// An attempt can cost 80 kB, so a metered link leaves a short exchange to a relay.
@@ -34,32 +32,29 @@ extension PathFinder {
     /// The poll interval until an extra socket is usable.
     private static let socketCheckInterval = Duration.milliseconds(50)
 
-    mutating func continuePunching(
-        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    mutating func continuePunching(to node: NodeID, _ context: inout PathContext) {
         guard let peer = peers[node] else { return }
-        let steps = punching.advance(node, peer, at: now)
-        execute(steps, with: node, at: now, random: &random, into: &actions)
+        let steps = punching.advance(node, peer, at: context.now)
+        execute(steps, with: node, &context)
     }
 
     mutating func handle(
         _ request: PathMessage.PunchRequest, of node: NodeID, from source: SocketAddress,
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
         let candidates = request.candidates.filter { !isRoutedThroughMesh($0) }
         let hasNewAddress = peers[node]?.addCandidates(candidates) == true
-        keepAlive(node, candidates: [], at: now)
+        keepAlive(node, candidates: [], at: context.now)
         guard streams.transport == .auto, let peer = peers[node] else { return }
         let steps = punching.handle(
-            request, from: node, over: source, hasNewAddress: hasNewAddress, peer, at: now)
-        execute(steps, with: node, at: now, random: &random, into: &actions)
+            request, from: node, over: source, hasNewAddress: hasNewAddress, peer, at: context.now)
+        execute(steps, with: node, &context)
     }
 
     private mutating func execute(
-        _ steps: [HolePunchAction], with node: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ steps: [HolePunchAction], with node: NodeID, _ context: inout PathContext
     ) {
+        let now = context.now
         for step in steps {
             switch step {
             case .request(let isAnswer, let hasOpened, let address):
@@ -69,27 +64,24 @@ extension PathFinder {
                 let request = PathMessage.PunchRequest(
                     isAnswer: isAnswer, hasOpened: hasOpened, portStep: localEndpoints.portStep,
                     candidates: Array(candidates.prefix(PathMessage.PunchRequest.candidateLimit)))
-                send(
-                    .punchRequest(request), to: node, at: address, random: &random,
-                    into: &actions)
+                send(.punchRequest(request), to: node, at: address, &context)
             case .probe(let target, let hops):
-                guard punching.spendProbe(to: target, of: node, at: now, random: &random) else {
+                guard punching.spendProbe(to: target, of: node, at: now, random: &context.random)
+                else {
                     continue
                 }
-                probe(node, at: target, hops: hops, now: now, random: &random, into: &actions)
+                probe(node, at: target, hops: hops, &context)
                 for path in failoverPaths(to: target, at: now) {
-                    probe(node, at: path, hops: hops, now: now, random: &random, into: &actions)
+                    probe(node, at: path, hops: hops, &context)
                 }
                 guard target.ip.isIPv4, !target.ip.isInternal, extraSockets.isReady(for: node),
-                    punching.spendProbe(to: target, of: node, at: now, random: &random)
+                    punching.spendProbe(to: target, of: node, at: now, random: &context.random)
                 else { continue }
-                probe(
-                    node, at: target, fromSocketFor: node, hops: hops, random: &random,
-                    into: &actions)
+                probe(node, at: target, fromSocketFor: node, hops: hops, &context)
             case .giveUp:
-                punching.backOff(from: node, at: now, random: &random)
+                punching.backOff(from: node, at: now, random: &context.random)
                 peers[node]?.removeSilentPaths()
-                extraSockets.close(of: node, into: &actions)
+                extraSockets.close(of: node, &context)
             }
         }
     }
@@ -98,43 +90,42 @@ extension PathFinder {
 
     /// Handles a newly opened extra socket: opens the local NAT for it, or queries two members for
     /// its external address.
-    mutating func handleOpenSocket(
-        _ id: UInt32, port: UInt16, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
-        guard !recordMeetingSocket(id, port: port, at: now, into: &actions) else { return }
-        if let (peer, target) = guessing.recordOpen(id, at: now) {
-            let ping = PathMessage.ping(id: random.next()).encode()
-            guard let datagram = seal(ping, for: peer, random: &random) else { return }
+    mutating func handleOpenSocket(_ id: UInt32, port: UInt16, _ context: inout PathContext) {
+        guard !recordMeetingSocket(id, port: port, &context) else { return }
+        if let (peer, target) = guessing.recordOpen(id, at: context.now) {
+            let ping = PathMessage.ping(id: context.random.next()).encode()
+            guard let datagram = seal(ping, for: peer, random: &context.random) else { return }
             let hops = HolePunching.openerTTL
-            actions.append(.socket(.send(datagram, socket: id, to: target, hops: hops)))
+            context.act(.socket(.send(datagram, socket: id, to: target, hops: hops)))
             return
         }
         guard let owner = extraSockets.recordOpen(id, port: port) else {
-            extraSockets.close(id, into: &actions)
+            extraSockets.close(id, &context)
             return
         }
-        let observers = extraSockets.chooseObservers(for: owner, among: peers, at: now)
-        if observers.isEmpty { actions.append(.observeSocket(id)) }
+        let observers = extraSockets.chooseObservers(for: owner, among: peers, at: context.now)
+        if observers.isEmpty { context.act(.observeSocket(id)) }
         for (node, address) in observers {
-            probe(node, at: address, fromSocketFor: owner, random: &random, into: &actions)
+            probe(node, at: address, fromSocketFor: owner, &context)
             // Whatever broke the path may have changed the main port's mapping, too.
-            probe(node, at: address, now: now, random: &random, into: &actions)
+            probe(node, at: address, &context)
         }
-        peers[owner]?.nextCheck = now + Self.socketCheckInterval
+        peers[owner]?.nextCheck = context.now + Self.socketCheckInterval
     }
 
     /// Sends one ping from the extra socket for `owner`.
     private mutating func probe(
-        _ node: NodeID, at address: SocketAddress, fromSocketFor owner: NodeID,
-        hops: UInt8? = nil, random: inout SeededGenerator, into actions: inout [PathAction]
+        _ node: NodeID, at address: SocketAddress, fromSocketFor owner: NodeID, hops: UInt8? = nil,
+        _ context: inout PathContext
     ) {
         guard let socket = extraSockets.openSocket(for: owner) else { return }
-        let id = random.next()
+        let id = context.random.next()
         extraSockets.recordProbe(id, for: owner)
-        guard let datagram = seal(PathMessage.ping(id: id).encode(), for: node, random: &random)
+        guard
+            let datagram = seal(
+                PathMessage.ping(id: id).encode(), for: node, random: &context.random)
         else { return }
-        actions.append(.socket(.send(datagram, socket: socket, to: address.routed, hops: hops)))
+        context.act(.socket(.send(datagram, socket: socket, to: address.routed, hops: hops)))
     }
 
     /// Records the external address of the extra socket for `owner`, who must learn it and open its
@@ -184,22 +175,21 @@ extension PathFinder {
         guessing.begin(with: node, at: now)
     }
 
-    mutating func guessPorts(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
+    mutating func guessPorts(_ context: inout PathContext) {
         guard let node = guessing.peer else { return }
         let action = guessing.advance(
             own: localEndpoints.publicIPv4,
-            isNeeded: peers[node]?.hasUsableDirectPath(at: now) == false, at: now, random: &random)
+            isNeeded: peers[node]?.hasUsableDirectPath(at: context.now) == false, at: context.now,
+            random: &context.random)
         switch action {
         case .send(let step, let address):
-            send(.portGuessing(step, address), to: node, random: &random, into: &actions)
+            send(.portGuessing(step, address), to: node, &context)
         case .guess(let probes):
             for (target, id) in probes {
-                send(.ping(id: id), to: node, at: target, random: &random, into: &actions)
+                send(.ping(id: id), to: node, at: target, &context)
             }
         case .end:
-            endGuessing(at: now, into: &actions)
+            endGuessing(&context)
         case nil:
             break
         }
@@ -207,8 +197,9 @@ extension PathFinder {
 
     mutating func handle(
         _ step: PathMessage.PortGuessingStep, of node: NodeID, at address: SocketAddress,
-        now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
+        let now = context.now
         guard address.ip.isIPv4, address.isUsableCandidate, !address.ip.isInternal,
             !isRoutedThroughMesh(address)
         else { return }
@@ -220,13 +211,15 @@ extension PathFinder {
                 guessing.hasAccepted(node) || mayGuess(with: node, at: now)
             else { return }
             guessing.accept(node, at: now)
-            send(.portGuessing(.accept, own), to: node, random: &random, into: &actions)
+            send(.portGuessing(.accept, own), to: node, &context)
         case .accept:
             guard guessing.handleAcceptance(by: node, at: address, now) else { return }
             for _ in 0..<PortGuessing.socketCount {
-                guard let id = extraSockets.reserve(for: node, random: &random) else { continue }
+                guard let id = extraSockets.reserve(for: node, random: &context.random) else {
+                    continue
+                }
                 guessing.addSocket(id)
-                actions.append(.socket(.openSocket(id)))
+                context.act(.socket(.openSocket(id)))
             }
         case .ready:
             guessing.handleReadiness(of: node, at: address, now)
@@ -235,19 +228,18 @@ extension PathFinder {
 
     /// Ends port guessing when a direct path responds, keeping the socket that the path uses.
     mutating func finishGuessing(
-        with node: NodeID, through address: SocketAddress, at now: BootInstant,
-        into actions: inout [PathAction]
+        with node: NodeID, through address: SocketAddress, _ context: inout PathContext
     ) {
         guard guessing.peer == node else { return }
         if let id = extraSockets.socket(of: address), guessing.releaseSocket(id) {
-            extraSockets.adopt(id, for: node, at: now, into: &actions)
+            extraSockets.adopt(id, for: node, &context)
         }
-        endGuessing(at: now, into: &actions)
+        endGuessing(&context)
     }
 
-    mutating func endGuessing(at now: BootInstant, into actions: inout [PathAction]) {
+    mutating func endGuessing(_ context: inout PathContext) {
         guard let node = guessing.peer else { return }
-        for id in guessing.end(at: now) { extraSockets.close(id, into: &actions) }
+        for id in guessing.end(at: context.now) { extraSockets.close(id, &context) }
         if peers[node] == nil { guessing.remove(node) }
     }
 }

@@ -9,10 +9,8 @@ import NetAddress
 extension PathFinder {
     // MARK: - Relay client
 
-    mutating func requestRelays(
-        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    mutating func requestRelays(to node: NodeID, _ context: inout PathContext) {
+        let now = context.now
         guard let peer = peers[node], relayClient.isRequestDue(for: node, peer, at: now) else {
             return
         }
@@ -30,9 +28,7 @@ extension PathFinder {
         let relays = relayClient.nextRelays(
             for: node, peer, nearest: relays(at: now), likely: likely, at: now)
         for relay in relays {
-            send(
-                .openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), random: &random,
-                into: &actions)
+            send(.openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), &context)
         }
     }
 
@@ -85,33 +81,31 @@ extension PathFinder {
 
     /// Probes the channels through a member that has stopped responding, so that none of them
     /// still counts as a working alternative.
-    mutating func relayPathBroke(
-        to relay: NodeID, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    mutating func relayPathBroke(to relay: NodeID, _ context: inout PathContext) {
         for (address, channel) in relayClient.channels where channel.relay == relay {
-            _ = peers[channel.peer]?.requestProbe(of: address, at: now)
+            _ = peers[channel.peer]?.requestProbe(of: address, at: context.now)
         }
-        selectUnrelayedPath(to: relay, into: &actions)
+        selectUnrelayedPath(to: relay, &context)
     }
 
     /// Updates the next hop of the channels to and through a member.
-    mutating func selectUnrelayedPath(to node: NodeID, into actions: inout [PathAction]) {
+    mutating func selectUnrelayedPath(to node: NodeID, _ context: inout PathContext) {
         guard peers[node]?.selectUnrelayedPath() == true else { return }
-        if relayServer.serves(node) || relayClient.uses(node) { actions.append(.channelsChanged) }
+        if relayServer.serves(node) || relayClient.uses(node) { context.act(.channelsChanged) }
     }
 
     /// Adds a channel to a member after a relay has confirmed it.
     mutating func addRelay(
-        _ relay: NodeID, channel number: UInt32, to node: NodeID, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ relay: NodeID, channel number: UInt32, to node: NodeID, _ context: inout PathContext
     ) {
+        let now = context.now
         guard peers[node] != nil, node != relay else { return }
         let address = SocketAddress(relay: relay, channel: number)
         let channel = RelayClient.Channel(relay: relay, peer: node, number: number, openedAt: now)
         guard let (isNew, ended) = relayClient.add(channel, at: address, among: peers) else {
             return
         }
-        removeChannelPaths(ended, into: &actions)
+        removeChannelPaths(ended, &context)
         peers[node]?.addPath(address, at: now)
         // The response to this node's own request would prolong the search for a dead member forever.
         let isSearching =
@@ -120,16 +114,16 @@ extension PathFinder {
             keepAlive(node, candidates: [], at: now)
         }
         guard let peer = peers[node], isNew || !peer.isUsable(address, at: now) else { return }
-        if isNew { actions.append(.channelsChanged) }
+        if isNew { context.act(.channelsChanged) }
         // The peer may not know this node yet.
         if !peer.hasRespondedRecently(at: now) { addTarget(address, source: .member, at: now) }
-        probe(node, at: address, now: now, random: &random, into: &actions)
+        probe(node, at: address, &context)
         peers[node]?.nextCheck = now + Self.fastCheckInterval
     }
 
     /// Removes the paths and hello targets of closed channels.
     mutating func removeChannelPaths(
-        _ channels: [SocketAddress: RelayClient.Channel], into actions: inout [PathAction]
+        _ channels: [SocketAddress: RelayClient.Channel], _ context: inout PathContext
     ) {
         guard !channels.isEmpty else { return }
         for (address, channel) in channels {
@@ -138,7 +132,7 @@ extension PathFinder {
             if peers[channel.peer]?.selected == address { relayClient.retryNow(for: channel.peer) }
             peers[channel.peer]?.paths[address] = nil
         }
-        actions.append(.channelsChanged)
+        context.act(.channelsChanged)
     }
 
     // MARK: - Relay server
@@ -147,27 +141,22 @@ extension PathFinder {
     ///
     /// - Parameter address: the address of the requesting member.
     mutating func openRelay(
-        for node: NodeID, at address: SocketAddress, to other: NodeID, now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        for node: NodeID, at address: SocketAddress, to other: NodeID, _ context: inout PathContext
     ) {
         guard configuration.capabilities & PathCapability.relays != 0, node != other,
             !address.isRelayed, unrelayedAddress(of: node) != nil,
             let otherAddress = unrelayedAddress(of: other),
             let path = peers[other]?.paths[otherAddress], path.hasReceived,
             !path.isBroken || otherAddress == peers[other]?.selected,
-            let channel = relayServer.open(node, other, at: now, random: &random)
+            let channel = relayServer.open(node, other, at: context.now, random: &context.random)
         else {
-            send(.relayRefused(to: other), to: node, random: &random, into: &actions)
+            send(.relayRefused(to: other), to: node, &context)
             return
         }
-        actions.append(.channelsChanged)
+        context.act(.channelsChanged)
         // Notify the target first, so that it knows the channel before packets arrive.
-        send(
-            .relayOpened(to: node, channel: channel), to: other, at: otherAddress,
-            random: &random, into: &actions)
-        send(
-            .relayOpened(to: other, channel: channel), to: node, at: address, random: &random,
-            into: &actions)
+        send(.relayOpened(to: node, channel: channel), to: other, at: otherAddress, &context)
+        send(.relayOpened(to: other, channel: channel), to: node, at: address, &context)
     }
 
     func unrelayedAddress(of node: NodeID) -> SocketAddress? { peers[node]?.unrelayedPath }
@@ -175,17 +164,16 @@ extension PathFinder {
     /// Moves a member's channels to the working path from which it sends its relay frames. The two
     /// ends of a path select independently, and may disagree.
     package mutating func followRelayFrame(
-        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
-        into actions: inout [PathAction]
+        _ datagram: [UInt8], from source: SocketAddress, _ context: inout PathContext
     ) {
         guard let channel = RelayFrame.channel(of: datagram).flatMap({ relayServer.channels[$0] })
         else { return }
         for end in [channel.first, channel.second]
         where unrelayedAddress(of: end) != source
-            && peers[end]?.paths[source]?.probeState(at: now) == .live
+            && peers[end]?.paths[source]?.probeState(at: context.now) == .live
         {
             peers[end]?.relaySource = source
-            selectUnrelayedPath(to: end, into: &actions)
+            selectUnrelayedPath(to: end, &context)
         }
     }
 

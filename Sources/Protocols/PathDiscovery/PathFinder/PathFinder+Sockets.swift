@@ -9,10 +9,8 @@ extension PathFinder {
     }
 
     /// Handles an event from a stream or an extra socket.
-    package mutating func handle(
-        _ event: SocketEvent, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    package mutating func handle(_ event: SocketEvent, _ context: inout PathContext) {
+        let now = context.now
         switch event {
         case .connected(let address, let remote, let kind):
             streams.endAttempt(at: remote, kind)
@@ -27,31 +25,30 @@ extension PathFinder {
             streams.endAttempt(at: remote, kind)
         case .accepted(let address, let remote):
             if isRoutedThroughMesh(remote) {
-                actions.append(.socket(.disconnect(address)))
+                context.act(.socket(.disconnect(address)))
             } else {
                 _ = streams.add(address, nil, to: remote)
             }
         case .socketOpened(let id, let port):
-            handleOpenSocket(id, port: port, at: now, random: &random, into: &actions)
+            handleOpenSocket(id, port: port, &context)
         case .flowOpened(let address, let id, let remote):
             extraSockets.addFlow(address, of: id, to: remote)
         case .ended(let address):
-            endVirtualPath(address, at: now, into: &actions)
+            endVirtualPath(address, &context)
         }
     }
 
-    private mutating func endVirtualPath(
-        _ address: SocketAddress, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    private mutating func endVirtualPath(_ address: SocketAddress, _ context: inout PathContext) {
+        let now = context.now
         guard streams.remove(address) || extraSockets.removeFlow(address) else { return }
         firstContact.remove(address)
         for node in peers.keys.sorted() where peers[node]?.paths[address] != nil {
             streams.resetBackoff(at: now)
             relayClient.retryNow(for: node)
             peers[node]?.paths[address] = nil
-            relayPathBroke(to: node, at: now, into: &actions)
+            relayPathBroke(to: node, &context)
             if let peer = peers[node], peer.keepAliveUntil > now { peers[node]?.nextCheck = now }
-            selectPath(to: node, at: now, into: &actions)
+            selectPath(to: node, &context)
         }
         checkAfterStreamChange(at: now)
     }
@@ -74,25 +71,23 @@ extension PathFinder {
     }
 
     /// Sets the transport, and leaves the paths that it excludes.
-    package mutating func setTransport(
-        _ transport: TransportMode, at now: BootInstant, into actions: inout [PathAction]
-    ) {
+    package mutating func setTransport(_ transport: TransportMode, _ context: inout PathContext) {
         guard transport != streams.transport else { return }
         streams.transport = transport
         for address in streams.addresses
         where transport == .tls && streams.kind(of: address) == .plain {
-            actions.append(.socket(.disconnect(address)))
+            context.act(.socket(.disconnect(address)))
         }
         for node in peers.keys.sorted() {
             let disabled = peers[node]?.provenAddresses.filter(isDisabled).map(\.routed) ?? []
-            removePaths(to: node, where: isDisabled, at: now, into: &actions)
+            removePaths(to: node, where: isDisabled, &context)
             // A stream may reach the member at the same address.
             _ = peers[node]?.addCandidates(disabled)
             punching.cancel(node)
             punching.forgetFailures(with: node)
         }
-        streams.resetBackoff(at: now)
-        if configuration.canOpenSockets { streams.checkSoon(at: now) }
+        streams.resetBackoff(at: context.now)
+        if configuration.canOpenSockets { streams.checkSoon(at: context.now) }
     }
 
     /// Schedules the TCP fallback during a search, leaving members time to respond over UDP first.
@@ -100,7 +95,8 @@ extension PathFinder {
         if configuration.canOpenSockets { streams.checkIfIdle(at: now) }
     }
 
-    mutating func checkStreams(at now: BootInstant, into actions: inout [PathAction]) {
+    mutating func checkStreams(_ context: inout PathContext) {
+        let now = context.now
         guard configuration.canOpenSockets, let due = streams.deadline, due <= now else { return }
         var commands: [SocketCommand]
         let hasUDP = streams.beginCheck(among: peers, isOnLink: localEndpoints.isOnLink, at: now)
@@ -137,7 +133,7 @@ extension PathFinder {
                 except: reached, isMetered: hasMeteredUplink, at: now)
         }
         commands += streams.closeBroken(among: peers, at: now)
-        actions += commands.map { .socket($0) }
+        context.actions += commands.map { .socket($0) }
     }
 
     /// Selects another address each minute.
@@ -183,7 +179,7 @@ extension PathFinder {
 
     /// Sets the destinations routed through the mesh, and removes every path to them.
     package mutating func setOverlay(
-        _ destinations: OverlayDestinations, at now: BootInstant, into actions: inout [PathAction]
+        _ destinations: OverlayDestinations, _ context: inout PathContext
     ) {
         guard destinations != overlay else { return }
         overlay = destinations
@@ -191,16 +187,15 @@ extension PathFinder {
             firstContact.remove(address)
         }
         for address in streams.addresses where isRoutedThroughMesh(address) {
-            actions.append(.socket(.disconnect(address)))
+            context.act(.socket(.disconnect(address)))
         }
         for node in peers.keys.sorted() {
-            removePaths(to: node, where: isRoutedThroughMesh, at: now, into: &actions)
+            removePaths(to: node, where: isRoutedThroughMesh, &context)
         }
     }
 
     private mutating func removePaths(
-        to node: NodeID, where isGone: (SocketAddress) -> Bool, at now: BootInstant,
-        into actions: inout [PathAction]
+        to node: NodeID, where isGone: (SocketAddress) -> Bool, _ context: inout PathContext
     ) {
         guard var peer = peers[node], (peer.candidates + peer.paths.keys).contains(where: isGone)
         else { return }
@@ -208,12 +203,12 @@ extension PathFinder {
         let isLost = peer.selected.map(isGone) ?? false
         if isLost { peer.selected = nil }
         peers[node] = peer
-        guard isLost else { return selectUnrelayedPath(to: node, into: &actions) }
+        guard isLost else { return selectUnrelayedPath(to: node, &context) }
         punching.allowAttempt(with: node)
         relayClient.retryNow(for: node)
-        selectPath(to: node, at: now, into: &actions)
-        if peers[node]?.selected == nil { actions.append(.pathLost(node)) }
-        keepAlive(node, candidates: [], at: now)
-        peers[node]?.nextCheck = now
+        selectPath(to: node, &context)
+        if peers[node]?.selected == nil { context.act(.pathLost(node)) }
+        keepAlive(node, candidates: [], at: context.now)
+        peers[node]?.nextCheck = context.now
     }
 }

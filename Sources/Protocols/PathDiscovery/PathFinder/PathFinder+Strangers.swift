@@ -3,7 +3,7 @@ import NetAddress
 
 /// Whether new machines can reach this node without hole punching.
 extension PathFinder {
-    package func isReachedByStrangers(at now: BootInstant) -> Bool { inbound.isProven(at: now) }
+    package func isReachedByNonMembers(at now: BootInstant) -> Bool { inbound.isProven(at: now) }
 
     /// Records a query to a DHT node, which opens the same port that members use.
     package mutating func recordDHTQuery(to target: SocketAddress, at now: BootInstant) {

@@ -13,26 +13,24 @@ extension PathFinder {
     ///
     /// - Parameter isReported: whether the member has found the path filtered.
     mutating func confirmTunnelFailure(
-        to node: NodeID, on address: SocketAddress, isReported: Bool, at now: BootInstant,
-        into actions: inout [PathAction]
+        to node: NodeID, on address: SocketAddress, isReported: Bool, _ context: inout PathContext
     ) {
+        let now = context.now
         if isReported { peers[node]?.handleFilterReport(on: address, at: now) }
         guard peers[node]?.confirmTunnelFailure(on: address, at: now) == true else { return }
-        actions.append(.pathFiltered(node, address))
+        context.act(.pathFiltered(node, address))
         relayClient.retryNow(for: node)
         if configuration.canOpenSockets { streams.checkSoon(at: now) }
         peers[node]?.nextCheck = now
     }
 
     /// Requests the probes that are due on a member's filtered paths.
-    mutating func sendProofs(
-        to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
-        for (address, due) in peers[node]?.proofTimes(at: now) ?? [] where due <= now {
-            let id = UInt32(truncatingIfNeeded: random.next())
-            peers[node]?.paths[address]?.pendingProof = TunnelProof(id: id, sentAt: now)
-            actions.append(.probeTunnel(node, at: address, id: id))
+    mutating func sendProofs(to node: NodeID, _ context: inout PathContext) {
+        for (address, due) in peers[node]?.proofTimes(at: context.now) ?? []
+        where due <= context.now {
+            let id = UInt32(truncatingIfNeeded: context.random.next())
+            peers[node]?.paths[address]?.pendingProof = TunnelProof(id: id, sentAt: context.now)
+            context.act(.probeTunnel(node, at: address, id: id))
         }
     }
 
@@ -45,11 +43,11 @@ extension PathFinder {
 
     /// Handles the response to a ``PathAction/probeTunnel(_:at:id:)``. Unknown IDs are ignored.
     package mutating func tunnelResponded(
-        _ node: NodeID, to id: UInt32, at now: BootInstant, into actions: inout [PathAction]
+        _ node: NodeID, to id: UInt32, _ context: inout PathContext
     ) {
-        guard let address = peers[node]?.acceptProof(id, at: now) else { return }
-        validatePath(to: node, at: address, now: now, into: &actions)
-        if configuration.canOpenSockets, streams.hasStreams { streams.checkSoon(at: now) }
+        guard let address = peers[node]?.acceptProof(id, at: context.now) else { return }
+        validatePath(to: node, at: address, &context)
+        if configuration.canOpenSockets, streams.hasStreams { streams.checkSoon(at: context.now) }
     }
 
     /// Whether to respond to a member's probe or hello from `source`.

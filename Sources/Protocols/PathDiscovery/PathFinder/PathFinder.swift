@@ -74,7 +74,7 @@ package struct PathFinder {
 
     // MARK: - Timers
 
-    /// When to call ``timeout(at:random:into:)`` next.
+    /// When to call ``timeout(_:)`` next.
     package var deadline: BootInstant? {
         guard clones.quietUntil == nil else { return clones.deadline }
         var first = earlier(firstContact.deadline, peers.deadline)
@@ -88,36 +88,35 @@ package struct PathFinder {
         return earlier(first, earlier(relayClient.deadline, relayServer.deadline))
     }
 
-    /// Returns the members that ``timeout(at:random:into:)`` would process now, sorted.
+    /// Returns the members that ``timeout(_:)`` would process now, sorted.
     package func membersDue(at now: BootInstant) -> [NodeID] {
         let (checks, punches) = (peers.due(at: now), punching.due(at: now))
         return punches.isEmpty ? checks : Set(checks).union(punches).sorted()
     }
 
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
-    ) {
-        sendDueClaims(at: now, random: &random, into: &actions)
+    package mutating func timeout(_ context: inout PathContext) {
+        let now = context.now
+        sendDueClaims(&context)
         guard clones.quietUntil == nil else { return }
-        if wasSuspended(at: now) { revalidateAllPaths(at: now, random: &random, into: &actions) }
+        if wasSuspended(at: now) { revalidateAllPaths(&context) }
         lastTimeout = now
         for address in firstContact.due(at: now) {
-            sendHello(to: address, at: now, random: &random, into: &actions)
+            sendHello(to: address, &context)
         }
         for node in membersDue(at: now) {
             if peers.isDue(node, at: now) {
-                maintainPaths(to: node, at: now, random: &random, into: &actions)
+                maintainPaths(to: node, &context)
             }
             if punching.isDue(node, at: now) {
-                continuePunching(to: node, at: now, random: &random, into: &actions)
+                continuePunching(to: node, &context)
             }
         }
-        sendNATKeepalive(at: now, into: &actions)
-        guessPorts(at: now, random: &random, into: &actions)
-        advanceMeetings(at: now, random: &random, into: &actions)
-        checkStreams(at: now, into: &actions)
-        removeChannelPaths(relayClient.expire(at: now, among: peers), into: &actions)
-        if relayServer.expire(at: now) { actions.append(.channelsChanged) }
+        sendNATKeepalive(&context)
+        guessPorts(&context)
+        advanceMeetings(&context)
+        checkStreams(&context)
+        removeChannelPaths(relayClient.expire(at: now, among: peers), &context)
+        if relayServer.expire(at: now) { context.act(.channelsChanged) }
     }
 
     /// Whether this machine was suspended, inferred from timers that are long overdue.
@@ -131,16 +130,13 @@ package struct PathFinder {
     /// Encrypts and sends `body` to a member. Does nothing if no path is known.
     ///
     /// - Parameter body: at most ``messageLimit`` bytes.
-    package mutating func send(
-        _ body: [UInt8], to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PathAction]
-    ) {
+    package mutating func send(_ body: [UInt8], to node: NodeID, _ context: inout PathContext) {
         precondition(body.count <= Self.messageLimit, "a message must fit in one datagram")
         guard let address = peers[node]?.selected,
-            let datagram = seal(body, for: node, random: &random)
+            let datagram = seal(body, for: node, random: &context.random)
         else { return }
-        peers[node]?.paths[address]?.lastMessageSent = now
-        actions.append(.send(datagram, to: address))
+        peers[node]?.paths[address]?.lastMessageSent = context.now
+        context.act(.send(datagram, to: address))
     }
 
     /// Sends a message to a member, by default over the selected path.
@@ -148,15 +144,15 @@ package struct PathFinder {
     /// - Parameter hops: the TTL; `nil` for the default.
     mutating func send(
         _ message: PathMessage, to node: NodeID, at address: SocketAddress? = nil,
-        hops: UInt8? = nil, random: inout SeededGenerator, into actions: inout [PathAction]
+        hops: UInt8? = nil, _ context: inout PathContext
     ) {
         guard let address = address ?? peers[node]?.selected,
-            let datagram = seal(message.encode(), for: node, random: &random)
+            let datagram = seal(message.encode(), for: node, random: &context.random)
         else { return }
         if let hops {
-            actions.append(.sendWithTTL(datagram, to: address, hops: hops))
+            context.act(.sendWithTTL(datagram, to: address, hops: hops))
         } else {
-            actions.append(.send(datagram, to: address))
+            context.act(.send(datagram, to: address))
         }
     }
 
@@ -174,7 +170,7 @@ package struct PathFinder {
     /// Sends a hello or a welcome.
     mutating func sendContact(
         _ kind: EnvelopeKind, _ transaction: [UInt8], to address: SocketAddress,
-        random: inout SeededGenerator, into actions: inout [PathAction]
+        _ context: inout PathContext
     ) {
         let message = ContactMessage(
             transaction: transaction, suites: configuration.suites,
@@ -182,8 +178,8 @@ package struct PathFinder {
             observed: address, credential: configuration.credential, admissions: admissions)
         let body = message.encode(
             kind: kind, meshID: configuration.meshID, key: configuration.signingKey)
-        let datagram = configuration.keys.sealContact(kind, body, random: &random)
+        let datagram = configuration.keys.sealContact(kind, body, random: &context.random)
         sentBytes[kind == .hello ? "hello" : "welcome", default: 0] += UInt64(datagram.count)
-        actions.append(.send(datagram, to: address))
+        context.act(.send(datagram, to: address))
     }
 }

@@ -112,7 +112,7 @@ package enum PathAction: Sendable {
     /// The selected path to a member responds to probes, but does not carry the tunnel.
     case pathFiltered(NodeID, SocketAddress)
     /// Send a probe inside the member's tunnel to this address, and pass the ID of its response to
-    /// ``PathFinder/tunnelResponded(_:to:at:into:)``.
+    /// ``PathFinder/tunnelResponded(_:to:_:)``.
     case probeTunnel(NodeID, at: SocketAddress, id: UInt32)
     /// Publish this node's request to the nodes that it has no path to.
     case signal(MeetingRequest)
@@ -141,6 +141,8 @@ package enum PathAction: Sendable {
     case message(from: NodeID, [UInt8])
     case dropped(PathDropReason)
 }
+
+package typealias PathContext = CoreContext<BootInstant, PathAction>
 
 package struct PeerIntroduction: Sendable {
     package let peer: PeerCredential

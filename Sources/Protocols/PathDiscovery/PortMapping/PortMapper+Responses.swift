@@ -5,65 +5,61 @@ import NetAddress
 extension PortMapper {
     /// Handles a datagram received on the mapper's port or the announcement multicast group.
     package mutating func receive(
-        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PortMappingAction]
+        _ datagram: [UInt8], from source: SocketAddress, _ context: inout PortMappingContext
     ) {
         guard source.ip == gateway else { return }
         if source.port == PCP.port {
-            receiveFromServer(datagram, at: now, into: &actions)
+            receiveFromServer(datagram, &context)
         } else if method == .upnp, attempts > 0, upnp.description == nil,
             let url = UPnP.location(datagram), url.address.ip == source.ip
         {
             upnp.description = url
             let request = UPnPClient.Request(bytes: UPnP.get(url), server: url.address)
-            send(request, at: now, into: &actions)
+            send(request, &context)
         }
     }
 
     private mutating func receiveFromServer(
-        _ datagram: [UInt8], at now: BootInstant, into actions: inout [PortMappingAction]
+        _ datagram: [UInt8], _ context: inout PortMappingContext
     ) {
         if let announced = PCP.announcedEpoch(datagram) {
-            compareEpoch(announced, at: now, into: &actions)
+            compareEpoch(announced, &context)
         } else if attempts > 0, method == .pcp, let answer = PCP.answer(datagram, nonce: nonce) {
-            if let epoch = answer.epoch { recordEpoch(epoch, .pcp, at: now) }
+            if let epoch = answer.epoch { recordEpoch(epoch, .pcp, at: context.now) }
             guard answer.result == 0, let external = answer.external,
                 answer.internalPort == internalPort
             else {
-                giveUp(at: now, into: &actions)
+                giveUp(&context)
                 return
             }
-            recordMapping(to: external, lifetime: answer.lifetime, at: now, into: &actions)
+            recordMapping(to: external, lifetime: answer.lifetime, &context)
         } else if let answer = NATPMP.answer(datagram) {
-            handle(answer, at: now, into: &actions)
+            handle(answer, &context)
         }
     }
 
-    private mutating func handle(
-        _ answer: NATPMP.Answer, at now: BootInstant, into actions: inout [PortMappingAction]
-    ) {
+    private mutating func handle(_ answer: NATPMP.Answer, _ context: inout PortMappingContext) {
         let isAwaited = attempts > 0 && method == .natPMP
         switch answer {
         case .address(let ip, let epoch):
             guard isAwaited, let gateway else {
                 // RFC 6886 section 3.2.1: gateways announce their address when they start.
-                compareEpoch(epoch, at: now, into: &actions)
+                compareEpoch(epoch, &context)
                 return
             }
-            recordEpoch(epoch, .natPMP, at: now)
+            recordEpoch(epoch, .natPMP, at: context.now)
             externalAddress = ip
             let request = NATPMP.mapRequest(
                 internalPort: internalPort, suggested: mapping?.external.port ?? internalPort,
                 lifetime: Self.lifetime)
-            actions.append(.send(request, to: SocketAddress(ip: gateway, port: PCP.port)))
+            context.act(.send(request, to: SocketAddress(ip: gateway, port: PCP.port)))
         case .mapped(let answer, let port):
             guard isAwaited, answer.internalPort == internalPort, let ip = externalAddress
             else { return }
             recordMapping(
-                to: SocketAddress(ip: ip, port: port), lifetime: answer.lifetime, at: now,
-                into: &actions)
+                to: SocketAddress(ip: ip, port: port), lifetime: answer.lifetime, &context)
         case .refused:
-            if isAwaited { giveUp(at: now, into: &actions) }
+            if isAwaited { giveUp(&context) }
         }
     }
 
@@ -72,36 +68,33 @@ extension PortMapper {
     /// RFC 6887 section 8.5 compares the elapsed time on both sides, which misses a restart within
     /// seconds of a response. So the mapping is also renewed if the epoch started after it was
     /// created.
-    private mutating func compareEpoch(
-        _ value: UInt32, at now: BootInstant, into actions: inout [PortMappingAction]
-    ) {
+    private mutating func compareEpoch(_ value: UInt32, _ context: inout PortMappingContext) {
         // The response to a pending request will carry the epoch.
         guard let former = epoch, attempts == 0 else { return }
-        epoch = Epoch(value: value, receivedAt: now, method: former.method)
+        epoch = Epoch(value: value, receivedAt: context.now, method: former.method)
         guard let mapping else {
             // A gateway that used to map ports is back after an outage.
-            begin(.pcp, at: now, into: &actions)
+            begin(.pcp, &context)
             return
         }
-        let ours = (now - former.receivedAt).inSeconds
+        let ours = (context.now - former.receivedAt).inSeconds
         let theirs = Double(value) - Double(former.value)
         // A gateway counts whole seconds of its clock, so the value can exceed its age by one.
-        let isYounger = (now - mapping.madeAt).inSeconds + 1 > Double(value)
+        let isYounger = (context.now - mapping.madeAt).inSeconds + 1 > Double(value)
         guard
             isYounger || theirs < -1 || theirs + 2 < ours * 15 / 16 || ours + 2 < theirs * 15 / 16
         else { return }
-        renew(at: now, into: &actions)
+        renew(&context)
     }
 
     /// Handles the response of an HTTP exchange; `nil` if there was none.
     package mutating func exchanged(
-        _ identifier: UInt32, answer: [UInt8]?, at now: BootInstant,
-        random: inout SeededGenerator, into actions: inout [PortMappingAction]
+        _ identifier: UInt32, answer: [UInt8]?, _ context: inout PortMappingContext
     ) {
         guard upnp.exchange == identifier, let client else { return }
         upnp.exchange = nil
         guard let answer, let reply = UPnP.answer(answer) else {
-            giveUp(at: now, into: &actions)
+            giveUp(&context)
             return
         }
         if upnp.isVerifying {
@@ -109,18 +102,18 @@ extension PortMapper {
             if mapping == nil || UPnP.names(client, in: reply) {
                 keepMapping()
             } else {
-                sendRequest(at: now, into: &actions)
+                sendRequest(&context)
             }
             return
         }
         let step = upnp.advance(
             reply, client: client, internalPort: internalPort,
-            suggested: mapping?.external.port ?? unusedPort, random: &random)
+            suggested: mapping?.external.port ?? unusedPort, random: &context.random)
         switch step {
-        case .request(let request): send(request, at: now, into: &actions)
+        case .request(let request): send(request, &context)
         case .mapped(let external):
-            recordMapping(to: external, lifetime: UPnPClient.lease, at: now, into: &actions)
-        case .failed: giveUp(at: now, into: &actions)
+            recordMapping(to: external, lifetime: UPnPClient.lease, &context)
+        case .failed: giveUp(&context)
         }
     }
 

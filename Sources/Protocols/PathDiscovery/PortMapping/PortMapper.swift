@@ -88,8 +88,7 @@ package struct PortMapper {
 
     /// Sets the default gateway and starts over if it changed.
     package mutating func setGateway(
-        _ gateway: IPAddress?, client: IPAddress?, at now: BootInstant,
-        into actions: inout [PortMappingAction]
+        _ gateway: IPAddress?, client: IPAddress?, _ context: inout PortMappingContext
     ) {
         guard gateway != self.gateway || client != self.client else { return }
         self.gateway = gateway
@@ -98,39 +97,36 @@ package struct PortMapper {
         nextCheck = nil
         hasMapped = false
         retryDelay = Self.retryDelays.lowerBound
-        forgetMapping(into: &actions)
+        forgetMapping(&context)
         if gateway == nil || client == nil {
             nextStep = nil
         } else {
-            begin(.pcp, at: now, into: &actions)
+            begin(.pcp, &context)
         }
     }
 
-    package mutating func timeout(
-        at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [PortMappingAction]
-    ) {
-        if let mapping, mapping.expiresAt <= now {
-            forgetMapping(into: &actions)
-            begin(.pcp, at: now, into: &actions)
+    package mutating func timeout(_ context: inout PortMappingContext) {
+        if let mapping, mapping.expiresAt <= context.now {
+            forgetMapping(&context)
+            begin(.pcp, &context)
             return
         }
-        if let due = nextCheck, due <= now { checkGateway(at: now, into: &actions) }
-        guard let due = nextStep, due <= now else { return }
+        if let due = nextCheck, due <= context.now { checkGateway(&context) }
+        guard let due = nextStep, due <= context.now else { return }
         nextStep = nil
         if attempts == 0, mapping != nil {
-            renew(at: now, into: &actions)
+            renew(&context)
         } else if attempts == 0 {
-            begin(.pcp, at: now, into: &actions)
+            begin(.pcp, &context)
         } else if attempts < Self.responseTimeouts.count, upnp.exchange == nil {
-            sendRequest(at: now, into: &actions)
+            sendRequest(&context)
         } else {
-            giveUp(at: now, into: &actions)
+            giveUp(&context)
         }
     }
 
     /// Deletes the mapping before the node stops.
-    package mutating func leave(into actions: inout [PortMappingAction]) {
+    package mutating func leave(_ context: inout PortMappingContext) {
         nextStep = nil
         nextCheck = nil
         guard let mapping, let gateway, let client else { return }
@@ -141,14 +137,14 @@ package struct PortMapper {
             let request = PCP.request(
                 lifetime: 0, client: client, nonce: nonce, internalPort: internalPort,
                 suggested: nil)
-            actions.append(.send(request, to: server))
+            context.act(.send(request, to: server))
         case .natPMP:
             // RFC 6886 section 3.4.
             let request = NATPMP.mapRequest(internalPort: internalPort, suggested: 0, lifetime: 0)
-            actions.append(.send(request, to: server))
+            context.act(.send(request, to: server))
         case .upnp:
             if let request = upnp.removal(of: mapping.external.port) {
-                actions.append(.exchange(nextExchange, request.bytes, with: request.server))
+                context.act(.exchange(nextExchange, request.bytes, with: request.server))
                 nextExchange &+= 1
             }
         }
@@ -156,49 +152,44 @@ package struct PortMapper {
 
     // MARK: - Requests
 
-    mutating func begin(
-        _ method: PortMappingMethod, at now: BootInstant,
-        into actions: inout [PortMappingAction]
-    ) {
+    mutating func begin(_ method: PortMappingMethod, _ context: inout PortMappingContext) {
         self.method = method
         attempts = 0
         externalAddress = nil
         if !(isRenewing && method == .upnp) { upnp = UPnPClient() }
-        sendRequest(at: now, into: &actions)
+        sendRequest(&context)
     }
 
     /// Renews the mapping with the protocol that created it.
-    mutating func renew(at now: BootInstant, into actions: inout [PortMappingAction]) {
+    mutating func renew(_ context: inout PortMappingContext) {
         isRenewing = true
-        begin(method, at: now, into: &actions)
+        begin(method, &context)
     }
 
-    mutating func sendRequest(
-        at now: BootInstant, into actions: inout [PortMappingAction]
-    ) {
+    mutating func sendRequest(_ context: inout PortMappingContext) {
         guard let gateway, let client else { return }
         let server = SocketAddress(ip: gateway, port: PCP.port)
         let timeouts = method == .upnp ? Self.searchTimeouts : Self.responseTimeouts
-        nextStep = now + timeouts[min(attempts, timeouts.count - 1)]
+        nextStep = context.now + timeouts[min(attempts, timeouts.count - 1)]
         attempts += 1
         switch method {
         case .pcp:
             let request = PCP.request(
                 lifetime: Self.lifetime, client: client, nonce: nonce,
                 internalPort: internalPort, suggested: mapping?.external)
-            actions.append(.send(request, to: server))
+            context.act(.send(request, to: server))
         case .natPMP:
-            actions.append(.send(NATPMP.addressRequest, to: server))
+            context.act(.send(NATPMP.addressRequest, to: server))
         case .upnp:
             if isRenewing, let port = mapping?.external.port,
                 let request = upnp.renewal(of: port, to: client, internalPort: internalPort)
             {
-                send(request, at: now, into: &actions)
+                send(request, &context)
                 return
             }
             for target in UPnPClient.searchTargets {
                 for address in [gateway, UPnP.group] {
-                    actions.append(
+                    context.act(
                         .send(
                             UPnP.search(target),
                             to: SocketAddress(ip: address, port: UPnP.searchPort)))
@@ -208,36 +199,31 @@ package struct PortMapper {
     }
 
     /// Sends an HTTP request to a UPnP gateway.
-    mutating func send(
-        _ request: UPnPClient.Request, at now: BootInstant,
-        into actions: inout [PortMappingAction]
-    ) {
+    mutating func send(_ request: UPnPClient.Request, _ context: inout PortMappingContext) {
         upnp.exchange = nextExchange
-        actions.append(.exchange(nextExchange, request.bytes, with: request.server))
+        context.act(.exchange(nextExchange, request.bytes, with: request.server))
         nextExchange &+= 1
-        nextStep = now + Self.exchangeTimeout
+        nextStep = context.now + Self.exchangeTimeout
     }
 
     /// Polls the epoch with the protocol that reported it, or checks with UPnP that the mapping
     /// exists.
-    private mutating func checkGateway(
-        at now: BootInstant, into actions: inout [PortMappingAction]
-    ) {
+    private mutating func checkGateway(_ context: inout PortMappingContext) {
         if let method = epoch?.method {
-            nextCheck = now + Self.epochInterval
+            nextCheck = context.now + Self.epochInterval
             guard attempts == 0, let gateway, let client else { return }
             let request =
                 method == .pcp ? PCP.announceRequest(client: client) : NATPMP.addressRequest
-            actions.append(.send(request, to: SocketAddress(ip: gateway, port: PCP.port)))
+            context.act(.send(request, to: SocketAddress(ip: gateway, port: PCP.port)))
             return
         }
-        nextCheck = mapping == nil ? nil : now + Self.verificationInterval
+        nextCheck = mapping == nil ? nil : context.now + Self.verificationInterval
         guard attempts == 0, let mapping, mapping.method == .upnp,
             let request = upnp.verification(of: mapping.external.port)
         else { return }
         attempts = 1
         isRenewing = true
-        send(request, at: now, into: &actions)
+        send(request, &context)
     }
 
     // MARK: - Results
@@ -251,24 +237,23 @@ package struct PortMapper {
     }
 
     mutating func recordMapping(
-        to external: SocketAddress, lifetime: UInt32, at now: BootInstant,
-        into actions: inout [PortMappingAction]
+        to external: SocketAddress, lifetime: UInt32, _ context: inout PortMappingContext
     ) {
         guard external.isUsableCandidate else {
-            giveUp(at: now, into: &actions)
+            giveUp(&context)
             return
         }
         // Clamp the lifetime, to avoid constant renewals and to detect a lost mapping eventually.
         let span = Duration.seconds(Int64(min(max(lifetime, 120), 86_400)))
         let isNew = mapping?.external != external
         let mapping = Mapping(
-            method: method, external: external, madeAt: now, expiresAt: now + span)
+            method: method, external: external, madeAt: context.now, expiresAt: context.now + span)
         self.mapping = mapping
         hasMapped = true
         retryDelay = Self.retryDelays.lowerBound
         keepMapping()
-        if method == .upnp, epoch == nil { nextCheck = now + Self.verificationInterval }
-        if isNew { actions.append(.changed) }
+        if method == .upnp, epoch == nil { nextCheck = context.now + Self.verificationInterval }
+        if isNew { context.act(.changed) }
     }
 
     /// Treats the mapping as valid and schedules its renewal.
@@ -279,25 +264,25 @@ package struct PortMapper {
     }
 
     /// Abandons the current protocol, and tries the next one or backs off.
-    mutating func giveUp(at now: BootInstant, into actions: inout [PortMappingAction]) {
+    mutating func giveUp(_ context: inout PortMappingContext) {
         upnp.exchange = nil
         if isRenewing {
             // The gateway may have restarted, so start over.
-            forgetMapping(into: &actions)
-            begin(.pcp, at: now, into: &actions)
+            forgetMapping(&context)
+            begin(.pcp, &context)
         } else if let next = method.next {
-            begin(next, at: now, into: &actions)
+            begin(next, &context)
         } else {
             attempts = 0
-            nextStep = now + retryDelay
+            nextStep = context.now + retryDelay
             if !hasMapped { retryDelay = min(retryDelay * 2, Self.retryDelays.upperBound) }
         }
     }
 
-    private mutating func forgetMapping(into actions: inout [PortMappingAction]) {
+    private mutating func forgetMapping(_ context: inout PortMappingContext) {
         isRenewing = false
         guard mapping != nil else { return }
         mapping = nil
-        actions.append(.changed)
+        context.act(.changed)
     }
 }

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// Swarm testing (Groce et al., ISSTA 2012): a seed first chooses which features exist at all, so

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 
 extension Deployment {
     /// Returns a deployment from which nothing more can be removed while `fails` holds.

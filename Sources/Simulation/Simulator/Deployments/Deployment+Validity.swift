@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 
 /// The deployments that can exist. Generating and shrinking both propose changes, and keep only
 /// those that satisfy these rules. A rule excludes only what is physically impossible, what the

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 
 /// A whole deployment as data: its layout, its configuration and what happens to it.
@@ -148,15 +148,15 @@ package struct Deployment: Hashable, Sendable {
     }
 
     /// `nil` for a token that has no policy or designates a founder.
-    var policy: GenesisPolicy? {
+    var policy: BootstrapPolicy? {
         switch token {
         case .meshOnly, .founder: nil
-        case .counted, .edgevpn: GenesisPolicy(voterLimit: voters.count)
-        case .threeNodes: GenesisPolicy(voterLimit: 3)
-        case .kairos: GenesisPolicy(voterLimit: voters.count < 3 ? 2 : 3)
-        case .namedVoters: GenesisPolicy(mode: .voters, voterLimit: voters.count)
+        case .counted, .edgevpn: BootstrapPolicy(voterLimit: voters.count)
+        case .threeNodes: BootstrapPolicy(voterLimit: 3)
+        case .kairos: BootstrapPolicy(voterLimit: voters.count < 3 ? 2 : 3)
+        case .namedVoters: BootstrapPolicy(mode: .voters, voterLimit: voters.count)
         case .manualInit:
-            GenesisPolicy(mode: voters.count == 1 ? .single : .external, voterLimit: voters.count)
+            BootstrapPolicy(mode: voters.count == 1 ? .single : .external, voterLimit: voters.count)
         }
     }
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// What must work at the moment. It follows from the deployment and its events, and never reads a

@@ -1,6 +1,5 @@
 import AccessPolicy
 import AdminLog
-import ClusterPlan
 import Cryptography
 import MeshBase
 import MeshNode

@@ -1,7 +1,7 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import ClusterModel
 import Cryptography
+import Leases
 import MeshBase
 import MeshNode
 

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 import MeshNode
 
@@ -206,7 +206,7 @@ extension DeploymentRun {
         where !simulation.included.contains(where: { $0.disk.datastore == .server(cluster) }) {
             simulation.datastores.lost.insert(cluster)
             let newVoters = model.present.count {
-                $0.mayVote && simulation.machines[$0.index].disk.state.founding == nil
+                $0.mayVote && simulation.machines[$0.index].disk.state.bootstrapping == nil
             }
             let isTokenClosed = simulation.included.contains {
                 $0.withNode { $0.adminLog.state.isTokenOpen } == false
@@ -217,7 +217,7 @@ extension DeploymentRun {
             }
         }
         if simulation.machines.allSatisfy({
-            $0.isExcluded && !$0.isUp || $0.disk.state.founding == nil
+            $0.isExcluded && !$0.isUp || $0.disk.state.bootstrapping == nil
         }) {
             simulation.datastores.forgetHistory()
         }

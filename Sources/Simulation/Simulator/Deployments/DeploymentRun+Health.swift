@@ -1,4 +1,3 @@
-import ClusterPlan
 import Membership
 import MeshBase
 import MeshNode

@@ -1,4 +1,3 @@
-import ClusterPlan
 import MeshBase
 import MeshNode
 
@@ -168,7 +167,7 @@ extension DeploymentRun {
         case .oneOf(let machines): machines.lazy.compactMap(find).first
         case .server: servers.first { simulation.status(of: $0)?.cluster.isServing == true }
         case .voter:
-            simulation.status(of: reporter)?.founding.votersSeen.lazy.compactMap(index).first
+            simulation.status(of: reporter)?.bootstrapping.votersSeen.lazy.compactMap(index).first
         case .admin: deployment.token.isDerived ? nil : adminMachine
         case .described: nil
         }
@@ -184,9 +183,9 @@ extension DeploymentRun {
     /// Members may never meet such a node, because they have rotated the discovery secret.
     private func isUnawareOfClosing(_ node: NodeID) -> Bool {
         guard let admin = simulation.node(of: adminMachine), !admin.adminLog.state.isTokenOpen,
-            let stranger = index(of: node).flatMap({ simulation.node(of: $0) })
+            let nonMember = index(of: node).flatMap({ simulation.node(of: $0) })
         else { return false }
-        return stranger.adminLog.state.isTokenOpen && admin.members[node] == nil
+        return nonMember.adminLog.state.isTokenOpen && admin.members[node] == nil
     }
 
     /// A peer that has never responded is named by its address.

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 import MeshNode
 import RecoveryPlanning
@@ -194,7 +194,7 @@ extension DeploymentRun {
     /// What `revoke`, `withdraw` and `forget` do before they remove the last voter.
     func handOverVote(of node: NodeID, on index: Int) throws(DeploymentFailure) {
         guard
-            let duties = simulation.node(of: index)?.dutyReport(
+            let duties = simulation.node(of: index)?.appointmentReport(
                 at: simulation.clock(of: index).boot),
             let plan = RecoveryPlan(endorsingWithout: [node], duties, owner: adminKey.publicKey)
         else { return }

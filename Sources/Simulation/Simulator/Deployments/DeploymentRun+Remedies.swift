@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import MeshBase
 import MeshNode
@@ -189,7 +189,7 @@ extension DeploymentRun {
             ].token.policy?
             .quorum ?? 0
         let hasRivals = model.present.contains {
-            simulation.status(of: $0.index)?.founding.policyRivals.isEmpty == false
+            simulation.status(of: $0.index)?.bootstrapping.policyRivals.isEmpty == false
         }
         if simulation.datastores.lost.isSuperset(of: simulation.datastores.released),
             isTooLarge || hasRivals || simulation.diskLosses > 0

@@ -1,6 +1,6 @@
 import AdminLog
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Cryptography
 import MeshBase
 import MeshNode
@@ -63,7 +63,7 @@ extension Deployment {
         return faults
     }
 
-    func makeToken(_ policy: GenesisPolicy?, in simulation: Simulation) -> (
+    func makeToken(_ policy: BootstrapPolicy?, in simulation: Simulation) -> (
         token: NetworkToken, adminKey: SigningKey
     ) {
         var random = SeededGenerator(seed: seed)
@@ -111,7 +111,8 @@ extension DeploymentRun {
     /// No node can miss a policy, a revocation or a cluster of which every trace was lost.
     func repeatLostSetup() throws(DeploymentFailure) {
         if simulation.included.allSatisfy({
-            !$0.settings.runsDatastore && $0.withNode { $0.cluster.founding.readyCAHash } == nil
+            !$0.settings.runsDatastore
+                && $0.withNode { $0.cluster.bootstrapping.readyCAHash } == nil
         }) {
             for machine in model.clusterMachines {
                 try restart(machine.index) { $0.settings.clusterKind = .etcd }
@@ -183,7 +184,7 @@ extension DeploymentRun {
         machine.canOpenSockets = true
         machine.token = planned.has(.growthToken) ? token.grown() : token
         if planned.has(.otherPolicy) {
-            let policy = GenesisPolicy(voterLimit: deployment.policy?.voterLimit == 2 ? 3 : 2)
+            let policy = BootstrapPolicy(voterLimit: deployment.policy?.voterLimit == 2 ? 3 : 2)
             machine.token = deployment.makeToken(policy, in: simulation).token
         }
         machine.peers = deployment.machines.filter { $0.has(.hub) && $0 != planned }.map {

@@ -1,4 +1,3 @@
-import ClusterPlan
 import Cryptography
 import MeshBase
 import MeshNode

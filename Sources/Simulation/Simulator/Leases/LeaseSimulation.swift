@@ -1,4 +1,5 @@
-@_spi(Simulation) import Consensus
+@_spi(Simulation) import Bootstrap
+@_spi(Simulation) import Leases
 import MeshBase
 import SimulationSupport
 
@@ -63,7 +64,7 @@ package struct LeaseSimulation {
     package private(set) var events = 0
     /// The highest voter epoch so far.
     package private(set) var epoch: UInt32 = 1
-    var voters = [FoundingSimulation.node(0)]
+    var voters = [BootstrapSimulation.node(0)]
     /// The epoch shortly before the end, which every machine must have received.
     private var lateEpoch: UInt32 = 1
     var replacements = 0
@@ -86,7 +87,7 @@ package struct LeaseSimulation {
         for number in 0..<count {
             machines.append(
                 Machine(
-                    identity: FoundingSimulation.node(number),
+                    identity: BootstrapSimulation.node(number),
                     random: SeededGenerator(seed: seed &* 1_000 &+ UInt64(number))))
             add(.restart(machine: number), at: rng.span(0...2_000))
         }
@@ -162,14 +163,14 @@ package struct LeaseSimulation {
     private mutating func handle(_ event: Event) {
         switch event {
         case .deliver(let to, let from, let bytes):
-            step(to) { board, at, random, actions in
-                board.receive(bytes, from: from, at: at, random: &random, into: &actions)
+            step(to) { board, context in
+                board.receive(bytes, from: from, &context)
             }
         case .timer(let machine, let life):
             guard machines[machine].life == life else { return }
             machines[machine].timerAt = nil
-            step(machine) { board, at, random, actions in
-                board.timeout(at: at, random: &random, into: &actions)
+            step(machine) { board, context in
+                board.timeout(&context)
             }
         case .worker(let machine, let life):
             guard machines[machine].life == life else { return }
@@ -191,7 +192,7 @@ package struct LeaseSimulation {
             crash(machine)
             machines[machine].record = nil
             machines[machine].voters = nil
-            machines[machine].identity = FoundingSimulation.node(nextIdentity)
+            machines[machine].identity = BootstrapSimulation.node(nextIdentity)
             nextIdentity += 1
             add(.restart(machine: machine), at: now + rng.span(50...3_000))
         case .partition(let groups):
@@ -221,10 +222,8 @@ package struct LeaseSimulation {
             }
             let alive = Set(group.map { machines[$0].identity })
             let servers = group.filter { $0 < machines.count - 1 }.map { machines[$0].identity }
-            step(machine) { board, at, random, actions in
-                board.voterCandidatesChanged(
-                    candidates: servers.sorted(), alive: alive, at: at, random: &random,
-                    into: &actions)
+            step(machine) { board, context in
+                board.voterCandidatesChanged(candidates: servers.sorted(), alive: alive, &context)
             }
         }
     }
@@ -247,15 +246,14 @@ package struct LeaseSimulation {
             machines[machine].runsUnder = nil
             tell("n\(machine) finishes its job")
             machines[machine].session = 0
-            step(machine) { board, at, random, actions in
-                board.release("job", session: session, at: at, random: &random, into: &actions)
+            step(machine) { board, context in
+                board.release("job", session: session, &context)
             }
             return
         }
         var status: LeaseStatus?
-        step(machine) { board, at, random, actions in
-            status = board.campaign(
-                "job", session: session, at: at, random: &random, into: &actions)
+        step(machine) { board, context in
+            status = board.campaign("job", session: session, &context)
         }
         guard let status else { return }
         switch status.phase {
@@ -327,29 +325,29 @@ package struct LeaseSimulation {
         machines[machine].life += 1
         tell("n\(machine) starts")
         var configuration = LeaseConfiguration(
-            meshID: FoundingSimulation.meshID, node: machines[machine].identity, mayVote: true,
+            meshID: BootstrapSimulation.meshID, node: machines[machine].identity, mayVote: true,
             timing: Self.timing)
         configuration.rules = rules
         machines[machine].board = LeaseManager(
             configuration: configuration,
             record: machines[machine].record, voters: machines[machine].voters,
             at: bootTime(machine), signer: KeyedHashSigner(node: machines[machine].identity))
-        step(machine) { board, at, random, actions in
-            board.founded(
-                generation: 1, founder: FoundingSimulation.node(0), at: at, random: &random,
-                into: &actions)
+        step(machine) { board, context in
+            board.founded(generation: 1, founder: BootstrapSimulation.node(0), &context)
         }
         add(.worker(machine: machine, life: machines[machine].life), at: now + 50)
     }
 
     private mutating func step(
         _ machine: Int,
-        _ body: (inout LeaseManager, BootInstant, inout SeededGenerator, inout [LeaseAction]) ->
+        _ body: (inout LeaseManager, inout LeaseContext) ->
             Void
     ) {
         guard var board = machines[machine].board.take() else { return }
         var actions: [LeaseAction] = []
-        body(&board, bootTime(machine), &machines[machine].random, &actions)
+        withCoreContext(at: bootTime(machine), random: &machines[machine].random, into: &actions) {
+            body(&board, &$0)
+        }
         let deadline = board.deadline
         machines[machine].board = consume board
         for action in actions {

@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import MeshBase
 
 /// The commands with which an operator chooses between histories.

@@ -1,4 +1,4 @@
-import ClusterPlan
+import ClusterModel
 import MeshBase
 
 /// What a server publishes about the history of its data. The entry is empty once it has no data.

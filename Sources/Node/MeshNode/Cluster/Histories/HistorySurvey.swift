@@ -1,5 +1,5 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterModel
 import Ledger
 import MeshBase
 
@@ -14,7 +14,7 @@ struct HistorySurvey {
     /// Any member can publish an entry, and each is compared with every branch.
     private static let branchLimit: Int = 8
 
-    private var founding: Founding { cluster.founding }
+    private var bootstrapping: BootstrapElection { cluster.bootstrapping }
 
     init(_ cluster: Cluster, members: [NodeID: Member], _ records: Records, at now: WallTime) {
         self.cluster = cluster
@@ -34,7 +34,8 @@ struct HistorySurvey {
         cluster.histories.facts.filter { server, fact in
             publishesHistory(server) && fact.generation == bootstrap.id.generation
                 && fact.founder == bootstrap.founder
-                && founding.supersession?.discards(fact.history, of: bootstrap, on: server) != true
+                && bootstrapping.supersession?.discards(fact.history, of: bootstrap, on: server)
+                    != true
         }
     }
 
@@ -131,26 +132,26 @@ struct HistorySurvey {
     }
 
     private var rivalBootstraps: [KnownCluster] {
-        let (own, objecting) = (founding.bootstrapID, founding.objectingServers)
-        guard founding.hasContradiction || !objecting.isEmpty else { return [] }
-        var ids = founding.unfollowedOrders
+        let (own, objecting) = (bootstrapping.bootstrapID, bootstrapping.objectingServers)
+        guard bootstrapping.hasContradiction || !objecting.isEmpty else { return [] }
+        var ids = bootstrapping.unfollowedOrders
         for (_, id) in objecting.sorted(by: { $0.key < $1.key })
         where id != own && !ids.contains(id) {
             ids.append(id)
         }
         var rivals = ids.map { KnownCluster(id: $0, founder: $0.founder) }
         for (generation, founder, caHash) in publishedClusters
-        where generation != own.generation || founder != founding.owner {
+        where generation != own.generation || founder != bootstrapping.owner {
             let reset = BootstrapID(generation: generation, founder: nil)
             let elected = BootstrapID(generation: generation, founder: founder)
             let id = !ids.contains(elected) && (ids + [own]).contains(reset) ? reset : elected
-            guard founding.supersession?.discards(id) != true else { continue }
+            guard bootstrapping.supersession?.discards(id) != true else { continue }
             let found = KnownCluster(id: id, founder: founder, caHash: caHash)
             if let index = rivals.firstIndex(where: {
                 $0.id == id && $0.founder ?? founder == founder
             }) {
                 if rivals[index].caHash == nil { rivals[index] = found }
-            } else if generation >= own.generation || !founding.beganByOrder {
+            } else if generation >= own.generation || !bootstrapping.beganByOrder {
                 rivals.append(found)
             }
         }
@@ -167,7 +168,7 @@ struct HistorySurvey {
             let generation = statement.generation
             switch statement.value {
             case .outcome(.ready(let owner, let caHash, _)): return (generation, owner, caHash)
-            case .claim(let claim) where generation == founding.generation:
+            case .claim(let claim) where generation == bootstrapping.generation:
                 return (generation, claim.owner, nil)
             case .claim, .outcome(.abandoned): return nil
             }

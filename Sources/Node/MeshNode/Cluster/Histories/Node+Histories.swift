@@ -1,5 +1,6 @@
-import ClusterPlan
-import Consensus
+import Bootstrap
+import ClusterControl
+import ClusterModel
 import Ledger
 import MeshBase
 
@@ -7,14 +8,15 @@ extension Cluster {
     /// This node's cluster, or the bootstrap that it follows.
     var bootstrap: KnownCluster {
         KnownCluster(
-            id: founding.bootstrapID, founder: founding.owner ?? founding.appointment?.node,
-            caHash: founding.readyCAHash)
+            id: bootstrapping.bootstrapID,
+            founder: bootstrapping.owner ?? bootstrapping.appointment?.node,
+            caHash: bootstrapping.readyCAHash)
     }
 
     /// Whether a survey of the histories could find a rival.
     fileprivate var mayHaveRivals: Bool {
-        histories.facts.values.contains(where: \.isKept) || !founding.objectingServers.isEmpty
-            || founding.hasContradiction || !histories.branching.isEmpty
+        histories.facts.values.contains(where: \.isKept) || !bootstrapping.objectingServers.isEmpty
+            || bootstrapping.hasContradiction || !histories.branching.isEmpty
     }
 }
 
@@ -49,11 +51,13 @@ extension Node {
             cluster.stepCoordinator(.evidence(evidence), &context)
         }
         let isSplit = evidence.split != .none
-        if isSplit != cluster.founding.isSplit { cluster.stepFounding(.split(isSplit), &context) }
-        guard cluster.founding.hasHeldOrders, let stake = stake(with: data),
-            stake != cluster.founding.stake
+        if isSplit != cluster.bootstrapping.isSplit {
+            cluster.stepBootstrap(.split(isSplit), &context)
+        }
+        guard cluster.bootstrapping.hasHeldOrders, let stake = stake(with: data),
+            stake != cluster.bootstrapping.stake
         else { return }
-        cluster.stepFounding(.stake(stake), &context)
+        cluster.stepBootstrap(.stake(stake), &context)
     }
 
     private func rosterEvidence(_ contested: (own: KnownCluster, rivals: [KnownCluster])?)
@@ -97,7 +101,7 @@ extension Node {
 
     /// - Returns: `nil` to leave the entry as it is.
     private func historyEntry(of data: ClusterData, withProgress: Bool) -> [UInt8]? {
-        let (founding, watch) = (cluster.founding, cluster.maintenance.restore?.watch)
+        let (bootstrapping, watch) = (cluster.bootstrapping, cluster.maintenance.restore?.watch)
         guard case .server(let identity) = data else {
             let wasServer =
                 cluster.histories.facts[id] != nil
@@ -105,8 +109,8 @@ extension Node {
             return data != .unknown && wasServer ? [] : nil
         }
         let hasOneHistory = cluster.runsDatastore && !cluster.kind.isRestorable
-        guard let founder = founding.owner, founding.readyCAHash == identity.caHash,
-            founding.generation == identity.generation,
+        guard let founder = bootstrapping.owner, bootstrapping.readyCAHash == identity.caHash,
+            bootstrapping.generation == identity.generation,
             let stored = hasOneHistory ? LocalHistory(mark: .original) : watch?.history
         else { return nil }
         func fact(_ history: LocalHistory) -> HistoryFact {
@@ -143,7 +147,7 @@ extension Node {
     /// Whether an online server has neither objected nor followed an order. A member that has not
     /// been discovered yet counts as online.
     private var awaitsServers: Bool {
-        let (bootstrap, objecting) = (cluster.bootstrap, cluster.founding.objectingServers)
+        let (bootstrap, objecting) = (cluster.bootstrap, cluster.bootstrapping.objectingServers)
         let servers = Array(survey.facts(of: bootstrap).keys) + survey.otherServers(of: bootstrap)
         let undecided = servers.filter { server in
             guard let member = members[server], objecting[server] == nil else { return false }
@@ -159,9 +163,10 @@ extension Node {
     /// Whether `cluster rejoin` makes this server follow a held order. Data that has a quorum is
     /// given up only for a command that names its history.
     var mayFollowHeldOrder: Bool {
-        guard cluster.founding.objectingServers[id] != nil, let (own, rivals) = contestedClusters
+        guard cluster.bootstrapping.objectingServers[id] != nil,
+            let (own, rivals) = contestedClusters
         else { return false }
-        let order = cluster.founding.unfollowedOrders.first
+        let order = cluster.bootstrapping.unfollowedOrders.first
         return !own.hasQuorum && rivals.contains { $0.id == order && $0.hasQuorum }
     }
 
@@ -170,6 +175,6 @@ extension Node {
         guard mayFollowHeldOrder else { return try cluster.rejoin(&context) }
         context.log(
             .warning, "an operator ran `cluster rejoin`, so this server gives up its history")
-        cluster.stepFounding(.operatorFollow, &context)
+        cluster.stepBootstrap(.operatorFollow, &context)
     }
 }
