@@ -24,7 +24,8 @@ struct DerivationInputs: Sendable {
         let bypassesExit: Bool
         let apiServer: NodeID?
         let closesPorts: Bool
-        let closedService: SocketAddress?
+        /// This machine's address, while its Raft port is closed.
+        let closedRaftAddress: IPAddress?
         let guestTunnels: [StaticPublicKey: GuestTunnel]
         let guestAddresses: [StaticPublicKey: [IPAddress]]
         let restrictedTunnels: [ForwardingPeer]
@@ -72,6 +73,9 @@ struct DerivationInputs: Sendable {
     let host: Host
     let forwarding: Forwarding
 
+    /// Runs after every event, so it reads only the node's components. A computed property of `Node`
+    /// would copy the whole node, which costs more than the event.
+    ///
     /// - Parameter node: not modified. Passing it by value would copy it.
     init(_ node: inout Node) {
         revisions = node.context.revisions
@@ -103,7 +107,13 @@ struct DerivationInputs: Sendable {
         forwardedEndpoints = node.reachability.forwardedEndpoints
         isLinkCrowded = node.reachability.isLinkCrowded
         isDHTOnline = node.reachability.dht?.agent.node.isOnline == true
-        reach = node.isSeekingCluster ? node.searchReach : nil
+        if node.configuration.settings.runsDatastore,
+            node.cluster.bootstrapping.dependsOnPriorCluster
+        {
+            reach = node.searchReach
+        } else {
+            reach = nil
+        }
         discoveryRole = node.reachability.dht?.work.role
         soughtMembers = node.reachability.dht?.sought
         isHeld = node.cluster.hold != nil
@@ -119,7 +129,8 @@ struct DerivationInputs: Sendable {
             bypassesExit: node.routes.exit.bypassEnd != nil,
             apiServer: node.cluster.api.nextHop?.machine,
             closesPorts: node.cluster.coordinator.closesPortsByDefault,
-            closedService: node.closedService,
+            closedRaftAddress: node.cluster.coordinator.isRaftPortClosed
+                ? node.records.address.ipv4 : nil,
             guestTunnels: node.guests.tunnels, guestAddresses: node.guests.addresses,
             restrictedTunnels: node.restricted.forwarding, channels: revisions.channels,
             services: node.services.prefixes, subnetRoutes: node.routes.anycastRoutes,
