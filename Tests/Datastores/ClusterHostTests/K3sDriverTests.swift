@@ -224,6 +224,7 @@ import Testing
         for name in kept + moved.map({ $0 + "/" + $1 }) { machine.put("data/" + name, name) }
         machine.put("data/agent/images/.cache.json", "{\"airgap.tar\":{}}")
         machine.put("etc/config.yaml.d/90-edgevpn.yaml")
+        machine.put("etc/k3s.yaml")
         let data = machine.scratch.path + "/data"
         if afterCrash { run(["/bin/mv", data + "/agent", data + "/agent.fencing"]) }
 
@@ -234,6 +235,7 @@ import Testing
             #expect(machine.has("data/\(directory).fenced-g1/\(name)"), "\(name)")
         }
         #expect(machine.text("data/agent/images/.cache.json") == "", "K3s must import them again")
+        #expect(!machine.has("etc/k3s.yaml"), "the admin kubeconfig must not outlive the server")
         #expect(machine.ask(.inspect) == .inspected(.none))
     }
 

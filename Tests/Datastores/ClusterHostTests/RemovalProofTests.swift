@@ -213,7 +213,7 @@ struct RemovalProofTests {
         #expect(server.ask(.setAside(generation: 1, .order("the reason"))) == .dataSetAside)
         #expect(server.log.text.contains(server.scratch.path + "/cluster.fenced-g1"))
         #expect(
-            server.log.text.hasSuffix(": the reason"))
+            server.log.text.hasSuffix(": the reason; it contains the cluster's keys and secrets"))
     }
 
     @Test("A rolled-back server keeps its data while no other server shows that it has the writes")

@@ -29,9 +29,10 @@ extension DatastoreHost {
                 !before.contains($0) && $0.contains(".fenced-g")
             })
         else { return }
+        let secrets = record?.role == .server ? "; it contains the cluster's keys and secrets" : ""
         log(
             "moved this machine's \(driver.name) data to a backup location (\(parent)/\(name), "
-                + "and anything else named *fenced-g\(generation)*): \(grounds.reason)")
+                + "and anything else named *fenced-g\(generation)*): \(grounds.reason)\(secrets)")
     }
 
     /// Returns why the datastore stays stopped, or `nil` if it may start.

@@ -168,6 +168,8 @@ final class K3sDriver: TokenDriver {
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         try K3sDataDirectory(path: k3s.dataDirectory)
             .moveClusterDataAside(suffix: ".fenced-g\(generation)")
+        // Its certificate cannot be revoked. K3s writes the file again if it starts as a server.
+        removeFile(k3s.adminKubeconfig)
         agentSettings.removeLateDropIn()
         removeFile(k3s.dropIn)
     }
