@@ -239,6 +239,17 @@ import Testing
         #expect(machine.ask(.inspect) == .inspected(.none))
     }
 
+    @Test("An agent keeps the kubeconfig that the operator copied to it")
+    func agentKeepsKubeconfig() {
+        let machine = Machine()
+        machine.put("data/agent/kubelet.kubeconfig")
+        machine.put("etc/config.yaml.d/90-edgevpn.yaml")
+        machine.put("etc/k3s.yaml")
+        #expect(machine.ask(.setAside(generation: 1, .order("a test"))) == .dataSetAside)
+        #expect(machine.has("data/agent.fenced-g1/kubelet.kubeconfig"))
+        #expect(machine.has("etc/k3s.yaml"))
+    }
+
     @Test(
         "A K3s that the mesh did not set up is neither configured nor moved",
         arguments: [

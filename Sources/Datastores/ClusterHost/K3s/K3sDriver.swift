@@ -166,10 +166,11 @@ final class K3sDriver: TokenDriver {
 
     /// Renames the cluster's data. The operator's files and local volumes stay.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
+        // K3s writes this file on a server, and its certificate cannot be revoked. On an agent, the
+        // file is the operator's copy.
+        if fileExists(k3s.serverToken) { removeFile(k3s.adminKubeconfig) }
         try K3sDataDirectory(path: k3s.dataDirectory)
             .moveClusterDataAside(suffix: ".fenced-g\(generation)")
-        // Its certificate cannot be revoked. K3s writes the file again if it starts as a server.
-        removeFile(k3s.adminKubeconfig)
         agentSettings.removeLateDropIn()
         removeFile(k3s.dropIn)
     }
