@@ -130,21 +130,20 @@ private func node(_ number: UInt64) -> NodeID {
     }
 
     /// A server that loses power just after its join has not stored its history yet.
-    @Test(
-        "Without a stored history, it follows only a choice that is made after its report",
-        arguments: [false, true])
-    mutating func unknownHistory(isChoiceEarlier: Bool) {
+    @Test("Without a stored history, it reports an assumed one, and follows a choice that lists it")
+    mutating func unknownHistory() throws {
         inspection.history = nil
-        view.isDiscarded = { isChoiceEarlier && $0.mark == .original }
-        #expect(run(logs: [41]) == ["resume"])
+        #expect(run(logs: [41]) == ["resume"] && coordinator.watch.history == nil)
         view = Self.view(at: .zero + .seconds(30))
         view.histories = [node(1): restored]
-        view.isDiscarded = { isChoiceEarlier && $0.mark == .original }
         #expect(run(logs: []).isEmpty && coordinator.watch.isKept)
+        let reported = try #require(coordinator.watch.history)
+        #expect(reported.isAssumed)
 
-        view.isDiscarded = { $0.mark == .original }
-        coordinator.historiesChanged()
-        #expect(run(logs: []) == (isChoiceEarlier ? [] : ["discard"]))
+        view = Self.view(at: .zero + .seconds(45))
+        view.histories = [node(1): restored]
+        view.isDiscarded = { $0 == reported }
+        #expect(run(logs: []) == ["discard"])
     }
 
     @Test("A learner reports no history, however long it copies the data")

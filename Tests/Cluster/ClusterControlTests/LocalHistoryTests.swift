@@ -39,6 +39,12 @@ struct LocalHistoryTests {
         #expect(other.diverges(from: own) == diverges && own.diverges(from: other) == diverges)
     }
 
+    @Test("An assumed history contradicts no other")
+    func assumedHistory() {
+        #expect(!LocalHistory.assumed(id: 1).diverges(from: .assumed(id: 2)))
+        #expect(!history([102], at: 5).diverges(from: .assumed(id: 2)))
+    }
+
     @Test("Data without starts, or of another restore, has no descendant")
     func noProof() {
         var restored = history([102], at: 50)

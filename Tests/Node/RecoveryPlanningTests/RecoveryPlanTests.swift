@@ -174,6 +174,23 @@ struct RecoveryPlanTests {
         }
     }
 
+    @Test("A choice discards data without a stored history only where its plan has shown that data")
+    func choiceOverAssumedHistories() {
+        let (shown, late) = (LocalHistory.assumed(id: 7), LocalHistory.assumed(id: 8))
+        var rival = production.history(shown, on: old)
+        rival.servers = [old]
+        let replaced = rival.listing(besides: []) + [production.historyID()]
+        let choice = Supersession(
+            .choice, number: 1, successor: production.id, replaced: replaced, meshID: meshID
+        ) { root.sign($0).bytes }
+
+        #expect(choice.discards(shown, of: production, on: old))
+        #expect(choice.discards(LocalHistory(mark: .original), of: production, on: new))
+        // These stay in doctor's report, where the operator can choose again.
+        #expect(!choice.discards(late, of: production, on: new))
+        #expect(!choice.discards(late, of: production, on: old))
+    }
+
     @Test("A rebuild that sees only an old image does not list the servers that went on without it")
     mutating func ordersNameTheirStarts() throws {
         var (image, later) = (running(production, on: keeper), running(production, on: old))

@@ -29,8 +29,6 @@ package struct HistoryWatch: Sendable {
     private(set) var dueAt: BootInstant?
     private var situation = Situation(cluster: nil, isReady: false, hasRivals: false)
     private var unknownSince: BootInstant?
-    /// Whether the server has reported an assumed history before any choice discarded that.
-    private var wasReportedBeforeChoice: Bool = false
     private var isGivenUp: Bool = false
 
     /// How often the revision is refreshed for an operator who compares two histories.
@@ -67,15 +65,12 @@ package struct HistoryWatch: Sendable {
         unknownSince = local.history == nil ? since : nil
         guard local.history != nil || view.now - since >= Self.interval * 2 else { return false }
 
-        let found = local.history ?? LocalHistory(mark: .original)
+        let found = local.history ?? .assumed(id: since.nanoseconds)
         let others = view.histories.values.filter { $0 != found.mark }
         let awaited = local.checkpoint?.stage == .held ? local.checkpoint?.restorer : nil
         history = found
         isKept = others.contains { found.mark.isChallenged(by: $0) && $0.restorer != awaited }
-        let isDiscarded = view.isDiscarded(found)
-        // A choice that is older than the assumption was not about this server's data.
-        if !isDiscarded { wasReportedBeforeChoice = true }
         let hasSuccessor = !others.isEmpty || view.hasOtherBranch
-        return (local.history != nil || wasReportedBeforeChoice) && hasSuccessor && isDiscarded
+        return hasSuccessor && view.isDiscarded(found)
     }
 }

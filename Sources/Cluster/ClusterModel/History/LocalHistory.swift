@@ -31,11 +31,23 @@ package struct LocalHistory: Codable, Hashable, Sendable {
 
     package init(mark: RestoreMark) { self.mark = mark }
 
+    /// What a server reports if it has stored nothing, as after a power cut during its join. The mark
+    /// may be wrong, so `id` tells this report from all other data of the first history.
+    package static func assumed(id: UInt64) -> LocalHistory {
+        var history = LocalHistory(mark: .original)
+        history.starts = [Start(id: id, revision: 0)]
+        return history
+    }
+
+    /// No write has revision 0.
+    package var isAssumed: Bool { starts.first?.revision == 0 }
+
     package var position: UInt64 { max(revision, starts.last?.revision ?? 0) }
 
     /// Whether the two have different writes at a revision that both have passed.
     package func diverges(from other: LocalHistory) -> Bool {
         guard let own = starts.first, let theirs = other.starts.first else { return false }
+        guard !isAssumed, !other.isAssumed else { return false }
         let (first, last) = (max(own.revision, theirs.revision), min(position, other.position))
         func isShared(_ start: Start) -> Bool { first <= start.revision && start.revision <= last }
         return starts.filter(isShared) != other.starts.filter(isShared)

@@ -81,7 +81,7 @@ package struct KnownCluster: Hashable, Sendable {
     }
 
     /// The history of the same bootstrap to which `data` belongs.
-    func history(_ data: LocalHistory, on server: NodeID? = nil) -> KnownCluster {
+    package func history(_ data: LocalHistory, on server: NodeID? = nil) -> KnownCluster {
         var other = KnownCluster(id: id, founder: founder, caHash: caHash)
         other.mark = data.mark
         other.starts = data.starts.map(\.id)
@@ -114,8 +114,11 @@ package struct KnownCluster: Hashable, Sendable {
 
 extension Supersession {
     /// Whether the owner has chosen another history over the data on `server`.
-    func discards(_ data: LocalHistory, of bootstrap: KnownCluster, on server: NodeID) -> Bool {
-        kind == .choice
-            && bootstrap.history(data, on: server).names(on: server).contains(where: discards)
+    package func discards(_ data: LocalHistory, of bootstrap: KnownCluster, on server: NodeID) -> Bool {
+        let history = bootstrap.history(data, on: server)
+        // A choice that has not seen the report was not about this data, whose mark is unknown.
+        return data.isAssumed
+            ? discards(history.copyID(on: server))
+            : history.names(on: server).contains(where: discards)
     }
 }
