@@ -53,8 +53,8 @@ extension TrustModel {
 
     /// The responding node or, in place of a visitor, a member that stays online.
     var defaultSponsor: String {
-        guard members.contains(where: { $0.id == node && $0.visitor == true }) else { return node }
-        let residents = members.filter { $0.online && $0.visitor != true && !$0.outdated }
+        guard members.contains(where: { $0.id == node && $0.visitor }) else { return node }
+        let residents = members.filter { $0.online && !$0.visitor && !$0.outdated }
         return (residents.first { $0.role == .server } ?? residents.first)?.id ?? node
     }
 
@@ -69,7 +69,7 @@ extension TrustModel {
         for member in members {
             let id = try nodeID(member.id, "member")
             resolver.add(
-                id, names: [member.hostname, member.requestedHostname] + (member.addresses ?? []),
+                id, names: [member.hostname, member.requestedHostname] + member.addresses,
                 isOnline: member.online)
             known[id] = member
         }

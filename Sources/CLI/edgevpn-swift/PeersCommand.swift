@@ -59,9 +59,9 @@ struct PeersCommand: AsyncParsableCommand {
             return try await PeersWatch(client: client, table: table, json: output.json).run()
         }
         let peers = try await client.ask(ListPeers())
-        // Scripts expect only the peer table, and nodes of earlier releases do not support guests.
+        // Scripts expect only the peer table.
         let showsGuests = !output.json && isatty(STDOUT_FILENO) == 1
-        let guests = showsGuests ? (try? await client.ask(ListGuests())) ?? [] : []
+        let guests = showsGuests ? try await client.ask(ListGuests()) : []
         try output.show(peers) {
             table.text(peers)
                 + (guests.isEmpty ? "" : "\n\n\(guestSummary(guests))")

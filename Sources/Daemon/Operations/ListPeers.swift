@@ -115,9 +115,8 @@ package struct PeerModel: Codable, Hashable, Sendable {
 
     /// The round trip with its age, such as `0.42 ms (12 s ago)`; `nil` for an offline peer.
     package var roundTripText: String? {
-        guard isOnline, let rttMs else { return nil }
-        // An earlier release reports no age, and a value that may be days old.
-        let age = rttAgeSeconds.map { "\(timeSpan($0)) ago" } ?? "age unknown"
+        guard isOnline, let rttMs, let rttAgeSeconds else { return nil }
+        let age = "\(timeSpan(rttAgeSeconds)) ago"
         return "\(rounded(rttMs, rttMs < 1 ? 2 : rttMs < 10 ? 1 : 0)) ms (\(age))"
     }
 

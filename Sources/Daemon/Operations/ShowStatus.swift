@@ -53,7 +53,6 @@ package struct StatusModel: Codable, Hashable, Sendable {
     package var drops: [String: UInt64]?
     /// Bytes of control traffic sent since startup, by kind. Excludes tunneled and relayed packets.
     package var sentBytes: [String: UInt64]?
-    /// Absent in responses from older nodes.
     package var mesh: MeshModel?
     /// Subnet routes, sorted; absent if none is advertised.
     package var routes: [RouteModel]?
@@ -67,7 +66,7 @@ package struct StatusModel: Codable, Hashable, Sendable {
     package var proxy: ProxyModel?
     /// Exposed loopback ports; absent if there are none.
     package var exposed: [ExposedPortModel]?
-    /// The cipher library for each suite; absent in responses from older nodes.
+    /// The cipher library for each suite; absent without a packet path.
     package var packetCiphers: [PacketCipherModel]?
     /// The exit node's status; absent if none is selected.
     package var exit: ExitModel?
@@ -164,8 +163,8 @@ package struct MeshModel: Codable, Hashable, Sendable {
     package var name: String
     /// A unique ID of 32 hexadecimal digits.
     package var id: String
-    /// The DNS zone. Nodes before 0.4.0 omit it.
-    package var zone: String?
+    /// The DNS zone. 
+    package var zone: String
 
     /// The name and an ID prefix, which distinguishes meshes with the same name.
     package var label: String { "\(name) (\(id.prefix(8)))" }

@@ -250,7 +250,7 @@ package actor NodeRuntime {
     private func noteConcession() {
         guard let clone = node.peek({ $0.supersededBy }) else { return }
         progress.abandonStartup()
-        // A clone of an earlier release does not report its hostname.
+        // The hostname in a claim can be empty.
         let hostname = clone.hostname.isEmpty ? node.configuration.hostname : clone.hostname
         concession.make { () throws(StorageError) in
             try state.markAsCopy(of: hostname, at: clone.address)

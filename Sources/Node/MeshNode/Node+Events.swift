@@ -51,9 +51,6 @@ extension Node {
         case .introduced(let introduction):
             let member = introduction.peer.node
             guard members[member] != nil else { return }
-            if peering.isNews(introduction) {
-                cluster.recordCapabilities(introduction.capabilities, of: member, &context)
-            }
             reachability.addMemberNode(introduction, at: now)
             peering.recordIntroduction(
                 introduction, path: reachability.selectedPath(to: member), &context)

@@ -8,8 +8,7 @@ package enum OwnerConflict: Hashable, Sendable {
     case ignoresOwner
 }
 
-/// Detects peers that follow another owner. It needs no message of its own, so it also covers
-/// earlier releases.
+/// Detects peers that follow another owner. It needs no message of its own.
 ///
 /// A node never adopts a peer's owner by itself: any holder of the token can sign a transfer
 /// without the previous owner's consent, and could then capture every new machine.

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// Tracks the nodes that could become voters, and the capabilities of the existing voters.
+/// Tracks the nodes that could become voters.
 struct VoterSelection: Hashable, Sendable {
     /// A node that has the bootstrap token and is not known to be a voter.
     struct Candidate: Hashable, Sendable {
@@ -18,8 +18,6 @@ struct VoterSelection: Hashable, Sendable {
     private(set) var newestArrival: BootInstant
     /// When a peer last reported that the cluster exists.
     var clusterReportedAt: BootInstant?
-    /// Voters whose promises include their list of known voters.
-    var votersWithVoterLists: Set<NodeID> = []
     /// Whether this node became a voter and still needs its voter certificate.
     var lacksCertificate = false
 
@@ -61,7 +59,6 @@ struct VoterSelection: Hashable, Sendable {
         for node in witnesses.sorted() { fingerprint.mix(node) }
         fingerprint.mix(newestArrival)
         fingerprint.mix(clusterReportedAt)
-        for node in votersWithVoterLists.sorted() { fingerprint.mix(node) }
         fingerprint.mix(lacksCertificate)
     }
 }
@@ -225,23 +222,6 @@ extension BootstrapElection {
         voterSelection.receive(node, status: status, at: now) {
             Self.rendezvousWeight(of: node, meshID: meshID, generation: generation)
         }
-    }
-
-    /// Records that a voter's promises list its known voters, a capability advertised at first
-    /// contact.
-    package mutating func noteVoterListSupport(_ node: NodeID) {
-        guard voterSelection.votersWithVoterLists.count < Self.excessVoterLimit else { return }
-        voterSelection.votersWithVoterLists.insert(node)
-    }
-
-    package func sendsVoterList(_ node: NodeID) -> Bool {
-        voterSelection.votersWithVoterLists.contains(node)
-    }
-
-    /// Whether to count a promise from `peer` without a voter list: if `peer` lacks the capability,
-    /// or after repeated failures.
-    func acceptsPromiseWithoutVoterList(of peer: NodeID) -> Bool {
-        !sendsVoterList(peer) || failures > 1
     }
 }
 

@@ -276,7 +276,8 @@ extension BootstrapElection {
         }
         switch message.body {
         case .promise(_, _, let accepted, let known):
-            guard known != nil || acceptsPromiseWithoutVoterList(of: peer) else {
+            // 0.6.0 omits the list until it has seen this node's capabilities.
+            guard known != nil || failures > 1 else {
                 context.act(.dropped(.stale))
                 return
             }

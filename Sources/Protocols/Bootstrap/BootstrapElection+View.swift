@@ -131,11 +131,6 @@ extension BootstrapElection {
             return "node \(owner.short) holds the bootstrap claim and has not responded for "
                 + "\(seconds) s"
         }
-        if quorum > certificateQuorum, isReachable(owner), !sendsVoterList(owner) {
-            return
-                "node \(owner.short) holds the bootstrap claim, but its release does not support "
-                + "\(record.voters.count) voters; update edgevpn-swift there"
-        }
         return "node \(owner.short) is bootstrapping the cluster"
     }
 
@@ -185,7 +180,6 @@ extension BootstrapElection {
         fingerprint.mix(fenceRequested)
         fingerprint.mix(wasFenced)
         fingerprint.mix(lastFailure ?? "")
-        // Mixed in only when set, so that logs from earlier releases still match.
         for order in [leaseAppointment, endorsement].compactMap(\.self) {
             fingerprint.mix(order.encoded)
         }

@@ -142,10 +142,7 @@ extension BootstrapElection {
         case .again: break
         }
         let accepted = record[register].acceptor.accepted
-        // Protocol release 1 treats q promises as enough, and cannot parse a promise with a voter
-        // list.
-        let namesVoters = sendsVoterList(ballot.node) || quorum > certificateQuorum
-        let known = namesVoters ? record.voters.map(\.shortKey) : nil
+        let known = record.voters.map(\.shortKey)
         send(
             .promise(register, ballot, accepted: accepted, known: known), to: ballot.node, &context)
     }

@@ -197,9 +197,7 @@ package struct BootstrapElection: Sendable {
     var isReady: Bool { record.outcome.value?.isReady ?? false }
 
     var hasTooManyVoters: Bool {
-        guard let policy, record.appointment == nil else { return false }
-        let limit = rules.rejectsExcessVoters ? policy.identityLimit : Self.knownVoterLimit
-        return record.voters.count > limit
+        policy != nil && record.appointment == nil && record.voters.count > Self.knownVoterLimit
     }
 
     /// The most voters that fit in the record and in a promise.

@@ -14,8 +14,6 @@ package enum BootstrapInput: Hashable, Sendable {
     /// Whether another history exists, and this node's is not the only one with a quorum.
     case split(Bool)
     case voterSeen(NodeID)
-    /// The voter's promises include its list of known voters.
-    case namesVoters(NodeID)
     /// The currently reachable peers.
     case reachable([NodeID])
     case datastoreReady(caHash: Bytes32, facts: [UInt8] = [])
@@ -63,7 +61,6 @@ extension BootstrapElection {
             isSplit = current
             timeout(&context)
         case .voterSeen(let voter): voterSeen(voter, &context)
-        case .namesVoters(let voter): noteVoterListSupport(voter)
         case .reachable(let nodes):
             setReachable(nodes)
             timeout(&context)

@@ -112,8 +112,6 @@ package struct BootstrapRules: Hashable, Sendable {
     package var choosesVoters = true
     /// A proposer computes its quorum from all voters listed in the promises.
     package var countsKnownVoters = true
-    /// A node that has seen more than T + f voters stops voting, as in earlier releases.
-    package var rejectsExcessVoters = false
     /// A node stops on a violated invariant. The simulator disables this to observe the result.
     package var checksInvariants = true
 

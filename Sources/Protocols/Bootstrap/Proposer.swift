@@ -62,7 +62,7 @@ package struct Proposer: Hashable, Sendable {
     ) -> Bool {
         guard stage == .preparing else { return false }
         promises.insert(voter)
-        // A voter of protocol release 1 sends no list, and may have joined during this attempt.
+        // A voter that sends no list may have joined during this attempt.
         known.insert(voter.shortKey)
         known.formUnion(voters)
         if let accepted {

@@ -41,7 +41,7 @@ package final class Simulation {
     var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.
     package var machinesWithBrokenGSO: Set<Int> = []
-    /// The machines that ignore the admin log, as earlier releases do.
+    /// The machines that ignore the admin log.
     package var machinesWithoutAdminLog: Set<Int> = []
     var diskLosses = 0
     var servedCalls: Set<IncomingCall> = []

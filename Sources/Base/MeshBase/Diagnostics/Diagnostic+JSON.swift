@@ -18,7 +18,7 @@ extension Diagnostic: Codable {
         var kind: String?
         var text: String
         var fix: String?
-        /// The alternatives of which `fix` consists; absent before 0.5.0.
+        /// The alternatives of which `fix` consists.
         var steps: [RemedyStep]?
     }
 

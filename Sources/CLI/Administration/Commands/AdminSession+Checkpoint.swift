@@ -8,7 +8,7 @@ extension AdminSession {
     package func checkpoint() async throws -> AdminOutcome {
         guard let entry = try signCheckpoint(minimumSavings: 1) else {
             var outcome = AdminOutcome("this key has no history to discard")
-            if trust.synchronizedSponsors?.isEmpty == true, !trust.invitations.isEmpty {
+            if trust.synchronizedSponsors.isEmpty, !trust.invitations.isEmpty {
                 outcome.notes = ["joins are kept until this node has run for two minutes"]
             }
             return outcome
@@ -33,7 +33,7 @@ extension AdminSession {
     private func signCheckpoint(minimumSavings: Int) throws -> AdminEntry? {
         let scope = CheckpointScope(
             members: try trust.credentials(without: []),
-            confirmed: Set(try (trust.synchronizedSponsors ?? []).map { try nodeID($0, "member") }))
+            confirmed: Set(try trust.synchronizedSponsors.map { try nodeID($0, "member") }))
         return try sign { signer, _ in
             AdminCommand(
                 entries: [try signer.checkpoint(scope, minimumSavings: minimumSavings)].compactMap(

@@ -168,7 +168,7 @@ extension AdminSession {
             .none,
             "the unused invitations of absent sponsors are not handed over, because "
                 + (successor == nil
-                    ? "this node runs an earlier release" : "the admin log has no room for them"),
+                    ? "no suitable member is online" : "the admin log has no room for them"),
             fix: "replace them with `edgevpn-swift invite`")
         return ([], [risk])
     }
@@ -177,7 +177,7 @@ extension AdminSession {
     private static func routeRisks(of member: TrustMemberModel, _ staying: [TrustMemberModel])
         -> [AdminRisk]
     {
-        var risks = Set(member.routes ?? []).subtracting(staying.flatMap { $0.routes ?? [] })
+        var risks = Set(member.routes).subtracting(staying.flatMap(\.routes))
             .sorted().map {
                 AdminRisk(
                     .none, "no other machine advertises \($0)",
@@ -185,7 +185,7 @@ extension AdminSession {
                         "to keep that subnet reachable, add it to the route option of another machine"
                 )
             }
-        if member.offersExit == true {
+        if member.offersExit {
             risks.append(
                 AdminRisk(
                     .none, "\(member.label) is an exit node",

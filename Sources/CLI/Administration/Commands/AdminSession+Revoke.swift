@@ -19,7 +19,7 @@ extension AdminSession {
         for member in revoked {
             let id = try nodeID(member.id, "revoke")
             nodes[id] = try Credential(member.credential ?? "token")
-            exposures[id] = (trust.grantedRoles?[member.id] ?? member.role).map {
+            exposures[id] = (trust.grantedRoles[member.id] ?? member.role).map {
                 Exposure(datastore: trust.datastore ?? "unknown", wasServer: $0 == .server)
             }
         }

@@ -115,7 +115,7 @@ package struct Withdrawal: Encodable {
 extension AdminSession {
     /// Whether the ledger's remaining revocations are kept for what the admin log cannot express.
     fileprivate var sparesLedger: Bool {
-        trust.ledgerRevocations ?? 0 >= LedgerLimits.rootEntries / 2
+        trust.ledgerRevocations >= LedgerLimits.rootEntries / 2
     }
 }
 

@@ -5,8 +5,8 @@ import Operations
 import ProcessSupport
 
 extension AdminKey {
-    /// Reads `file`, or else finds one of the `accepted` keys in the key store, also for a node of
-    /// an earlier release. By default, only the owner key is accepted.
+    /// Reads `file`, or else finds one of the `accepted` keys in the key store.
+    /// By default, only the owner key is accepted.
     package static func find(
         in file: String?, for client: APIClient, accepted: (TrustModel) -> [String] = { [$0.owner] }
     ) async throws -> AdminKey {

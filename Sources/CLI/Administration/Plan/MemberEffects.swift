@@ -60,7 +60,7 @@ struct MemberEffects {
             (
                 id,
                 Array(
-                    predicted(.acceptRoutes, of: id, now: member.acceptedRoutes ?? []) {
+                    predicted(.acceptRoutes, of: id, now: member.acceptedRoutes) {
                         Set($0.acceptedNetworks)
                     })
             )
@@ -69,14 +69,14 @@ struct MemberEffects {
         for (id, endpoint) in endpoints {
             guard let member = members[id] else { continue }
             for network in predicted(
-                .route, of: id, now: member.routes ?? [], { Set($0.offeredNetworks) })
+                .route, of: id, now: member.routes, { Set($0.offeredNetworks) })
             where (state.policy == nil || evaluator.mayAdvertise(network, endpoint))
                 && accepted.contains(where: { $0 != id && $1.cover(network) })
             {
                 routes.insert(Route(router: id, network: network))
             }
             if predicted(
-                .offerExit, of: id, now: ["\(member.offersExit == true)"], { $0.offersExit }),
+                .offerExit, of: id, now: ["\(member.offersExit)"], { $0.offersExit }),
                 endpoint.matches(evaluator.policy.exits)
             {
                 routes.insert(Route(router: id, network: nil))

@@ -61,7 +61,7 @@ package struct MeshState {
             members[try add(member.id, credential: member.credential)] = member
         }
         for node in trust.pending { others.insert(try add(node.id, credential: node.credential)) }
-        for node in trust.revoked ?? [] {
+        for node in trust.revoked {
             // If the credential is unknown, assume that voiding the revocation readmits the node.
             let id = try add(node.id, credential: node.credential ?? "token")
             others.insert(id)

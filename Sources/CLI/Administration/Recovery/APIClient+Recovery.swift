@@ -9,7 +9,11 @@ import RecoveryPlanning
 
 extension APIClient {
     func appointmentReport() async throws -> AppointmentReport {
-        try await ask(ShowDuties()).report(with: ask(ShowCluster()))
+        guard let report = try await ask(ShowDuties()).report(with: ask(ShowCluster())) else {
+            throw CommandFailure.operating(
+                "the node reported no cluster", fix: ServiceCommands.current.restartAdvice)
+        }
+        return report
     }
 
     func recoveryState(_ trust: TrustModel) async throws -> RecoveryState {
@@ -54,13 +58,13 @@ extension RecoveryState {
                 id: try nodeID(model.id, "member"), hostname: model.hostname,
                 isOnline: model.online)
             member.role = model.role.map(DatastoreRole.init)
-            member.highestRole = trust.grantedRoles?[model.id].map(DatastoreRole.init)
+            member.highestRole = trust.grantedRoles[model.id].map(DatastoreRole.init)
             member.credential = try model.credential.map(Credential.init)
             return member
         }
         self.init(
             node: try nodeID(trust.node, "node"), duties: duties, members: members, log: log,
-            revoked: Set(try (trust.revoked ?? []).map { try nodeID($0.id, "member") }))
+            revoked: Set(try trust.revoked.map { try nodeID($0.id, "member") }))
     }
 }
 

@@ -99,7 +99,6 @@ package struct PeerListing {
     }
 
     private func path(_ peer: PeerModel) -> Cell {
-        // Nodes of earlier releases report the last path of an offline peer.
         guard peer.isOnline else { return Cell("-") }
         if peer.tunnelFailed == true { return Cell("failed", .warning) }
         if peer.pathState == .probing { return Cell("probing", .warning) }

@@ -5,12 +5,12 @@ import Operations
 
 extension TrustModel {
     /// The other members that are expected to be online.
-    var residents: [TrustMemberModel] { members.filter { $0.visitor != true && $0.id != node } }
+    var residents: [TrustMemberModel] { members.filter { !$0.visitor && $0.id != node } }
 
     /// The residents apart from hubs, unless there are no others. A hub is a configured peer that is
     /// not in the cluster. It runs elsewhere, so contact with it proves nothing about the site.
     package var siteMachines: [TrustMemberModel] {
-        let others = residents.filter { $0.configuredPeer != true || $0.role != nil }
+        let others = residents.filter { !$0.configuredPeer || $0.role != nil }
         return others.isEmpty ? residents : others
     }
 

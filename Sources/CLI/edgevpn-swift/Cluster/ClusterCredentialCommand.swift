@@ -19,13 +19,9 @@ extension ClusterCommand {
         func run() async throws {
             let credential = try await node.client(timeout: .seconds(60)).ask(
                 GetKubectlCredential())
-            // A node of an earlier release reports no time, and caches for up to five minutes.
-            let remaining =
-                credential.renewInSeconds
-                ?? ExecCredential.usableSeconds(ofCertificate: credential.certificate) - 300
             let result = ExecCredential.object(
                 certificate: credential.certificate, key: credential.key,
-                renewal: Int(clamping: SystemClock.wallNanoseconds() / 1_000_000_000) + remaining)
+                renewal: Int(clamping: SystemClock.wallNanoseconds() / 1_000_000_000) + credential.renewInSeconds)
             print(result.text)
         }
 

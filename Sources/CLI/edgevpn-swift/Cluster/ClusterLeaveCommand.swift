@@ -72,7 +72,7 @@ extension DryRunOptions {
             let outcome = AdminOutcome(notes: try await lines())
             try output.show(outcome) { outcome.text }
         } else if !output.json, let plan = try? await lines() {
-            // An earlier release has no plan, and the command itself reports a rejection.
+            // If there is no plan, the command itself reports a rejection.
             for line in ["Plan:"] + plan { printError(line) }
         }
         return !dryRun

@@ -170,7 +170,7 @@ struct TrustedList {
         members.contains { isOwner(node, of: $0, at: address) }
     }
 
-    /// Servers of earlier releases publish no owners, which leaves the digits and the address.
+    /// A name without an owner is matched by the digits and the address.
     private func isOwner(_ node: NodeID, of member: DatastoreMember, at address: IPAddress?) -> Bool
     {
         member.ipv4 == address

@@ -250,7 +250,7 @@ extension Roster {
     }
 
     private func nonMember(_ listedName: String, node: NodeID?) -> Diagnostic {
-        // The name may come from a server of an earlier release.
+        // The name is from the datastore, where any admin can set it.
         let name = MemberName.sanitized(listedName)
         let machine = Remedy.Machine(node, name: MemberName(name)?.hostname ?? name)
         let subject = machine.name.isEmpty ? nil : machine

@@ -1,8 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// The keys for `cluster restore` in the ledger bucket `cluster`. Older releases replicate but
-/// ignore them, so they appear unreachable to the restoring machine.
+/// The keys for `cluster restore` in the ledger bucket `cluster`.  
 package enum RestoreKey {
     /// The restoring machine's ``ClusterRestoreRequest``.
     package static let order = "restore"
@@ -21,7 +20,7 @@ package struct ClusterRestoreRequest: Codable, Hashable, Sendable {
         case cancelled = 3
     }
 
-    /// Where the restored history comes from. Releases before 0.6.0 omit it.
+    /// Where the restored history comes from. A stored request of 0.5.0 lacks it.
     ///
     ///     size  field
     ///     1     1 if the parent is known

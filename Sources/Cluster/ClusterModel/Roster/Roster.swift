@@ -37,7 +37,7 @@ package struct Roster: Hashable, Sendable {
         package var role: DatastoreRole?
         /// Whether its local datastore works.
         package var isReady: Bool
-        /// `nil` for older releases, which do not publish it.
+        /// `nil` until the machine has published it.
         package var joinStatus: ClusterJoinStatus?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool

@@ -83,8 +83,7 @@ package struct AccessMachineModel: Codable, Hashable, Sendable {
     package var invitedGroups: [String] = []
     /// Always true.
     package var enforces: Bool = true
-    /// Nodes before 0.3.0 omit it.
-    package var online: Bool?
+    package var online: Bool = true
     /// What `access grant` allows it on all machines; absent if nothing.
     package var granted: [String]?
 

@@ -22,7 +22,6 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     }
 
     package var phase: Phase
-    /// Absent in responses from older nodes.
     package var health: Health?
     /// The number of voting servers, and how many of them respond; absent until they are known.
     package var servers: Int?

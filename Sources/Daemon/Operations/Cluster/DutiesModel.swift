@@ -31,18 +31,16 @@ package struct DutiesModel: Codable, Hashable, Sendable {
     /// The node IDs of the online machines that could be servers.
     package var possibleServers: [String]
 
-    // Nodes before 0.5.0 omit the following fields.
-
     /// This node's history, and then the others that await the operator's choice.
-    package var clusters: [KnownClusterModel]?
+    package var clusters: [KnownClusterModel]
     /// Whether the online servers have a quorum.
-    package var hasQuorum: Bool?
+    package var hasQuorum: Bool
     /// Whether only a supersession can choose between them.
-    package var needsSupersession: Bool?
+    package var needsSupersession: Bool
     /// The supersession that is in force, in standard base64.
     package var supersessionBase64: String?
-    /// Whether this machine is a server whose datastore works. Nodes before 0.6.0 omit it.
-    package var isServing: Bool?
+    /// Whether this machine is a server whose datastore works.
+    package var isServing: Bool
 
     package init(_ report: AppointmentReport) {
         datastore = report.datastore
@@ -64,18 +62,16 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         supersessionBase64 = report.supersession?.encoded.base64
     }
 
-    /// - Parameter status: the same node's, which has the bootstrap policy and generation.
-    package func report(with status: ClusterStatusModel) -> AppointmentReport {
-        let known = (clusters ?? []).map(\.value)
-        let own = KnownCluster(
-            id: BootstrapID(
-                generation: UInt32(clamping: status.cluster.generation ?? 1), founder: nil),
-            founder: nil, caHash: caHash.flatMap { Bytes32(hex: $0) })
-        var report = AppointmentReport(datastore: datastore, cluster: known.first ?? own)
+    /// - Parameter status: the same node's, which has the bootstrap policy.
+    /// - Returns: `nil` if ``clusters`` is empty.
+    package func report(with status: ClusterStatusModel) -> AppointmentReport? {
+        let known = clusters.map(\.value)
+        guard let own = known.first else { return nil }
+        var report = AppointmentReport(datastore: datastore, cluster: own)
         report.rivals = Array(known.dropFirst())
-        report.hasQuorum = hasQuorum ?? true
-        report.isServing = isServing ?? true
-        report.needsSupersession = needsSupersession ?? false
+        report.hasQuorum = hasQuorum
+        report.isServing = isServing
+        report.needsSupersession = needsSupersession
         let order = try? BootstrapOrder(
             decoding: supersessionBase64.flatMap([UInt8].init(base64:)) ?? [])
         if case .supersession(let statement) = order { report.supersession = statement }
@@ -89,11 +85,6 @@ package struct DutiesModel: Codable, Hashable, Sendable {
         report.hasPossibleFounder = hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = onlineServers.compactMap(parseID)
-        if clusters?.first?.onlineServers == nil {
-            report.cluster.servers = report.onlineServers
-            report.cluster.onlineServers = report.onlineServers
-            report.cluster.hasQuorum = report.hasQuorum && !report.onlineServers.isEmpty
-        }
         report.possibleServers = possibleServers.compactMap(parseID)
         return report
     }
@@ -111,24 +102,22 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
     /// The node ID of one of its servers.
     package var server: String?
 
-    // Nodes before 0.6.0 omit the following fields.
-
     /// The ID that `cluster keep` accepts.
-    package var history: String?
+    package var history: String
     /// The number of the in-place restore that began this history; absent if the bootstrap did.
     package var restoreNumber: UInt32?
     /// The node ID of the server on which that restore ran.
     package var restorer: String?
     /// In hexadecimal digits: the start that tells it from another history of the same restore, its latest
-    /// starts, and by node ID the last one of each server. Nodes before 0.7.0 omit them.
+    /// starts, and by node ID the last one of each server. 0.6.0 omits them.
     package var branch: String?
     package var starts: [String]?
     package var lastStarts: [String: String]?
     /// The node IDs of the machines that have its data.
-    package var servers: [String]?
-    package var onlineServers: [String]?
+    package var servers: [String]
+    package var onlineServers: [String]
     /// Whether an online server reports a quorum.
-    package var hasQuorum: Bool?
+    package var hasQuorum: Bool
     /// etcd's revision. Servers report it only while there are several histories.
     package var revision: UInt64?
     package var secondsSinceLastWrite: UInt64?
@@ -168,10 +157,9 @@ package struct KnownClusterModel: Codable, Hashable, Sendable {
         for (server, start) in lastStarts ?? [:] {
             if let id = parseID(server) { cluster.lastStarts[id] = UInt64(start, radix: 16) }
         }
-        let known = [server].compactMap(\.self)
-        cluster.servers = (servers ?? known).compactMap(parseID)
-        cluster.onlineServers = (onlineServers ?? known).compactMap(parseID)
-        cluster.hasQuorum = hasQuorum ?? true
+        cluster.servers = servers.compactMap(parseID)
+        cluster.onlineServers = onlineServers.compactMap(parseID)
+        cluster.hasQuorum = hasQuorum
         cluster.revision = revision
         cluster.secondsSinceLastWrite = secondsSinceLastWrite
         return cluster

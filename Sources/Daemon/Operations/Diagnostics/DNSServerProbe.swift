@@ -25,7 +25,7 @@ enum DNSServerProbe {
             if let name = configured.first(where: { $0.address == address })?.tlsName {
                 return handshakeFailure(address, name: name).map { "\(server) (\($0))" }
             }
-            // A node of an earlier release does not report the name to verify.
+            // Without its name, a TLS server cannot be verified.
             guard address.port != 853 else { return nil }
             let reply = DNSQuery.send(
                 DNSQuestion(.root, .ns), to: address, overTCP: overTCP.contains(address))

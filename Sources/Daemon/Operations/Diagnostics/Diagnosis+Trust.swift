@@ -35,7 +35,7 @@ extension Diagnosis {
     }
 
     private func secretFindings(_ trust: TrustModel) -> [Diagnostic] {
-        (trust.revoked ?? []).compactMap { node in
+        trust.revoked.compactMap { node in
             node.secrets.map { secrets in
                 Diagnostic(
                     .secretsNotReplaced,
@@ -50,7 +50,7 @@ extension Diagnosis {
 
     private func quotaFindings(_ trust: TrustModel) -> [Diagnostic] {
         let usage = QuotaWarning.all(
-            logPercent: trust.logPercent ?? 0, quotaPercent: trust.quotaPercent ?? [:])
+            logPercent: trust.logPercent, quotaPercent: trust.quotaPercent)
         return usage.map { Diagnostic(.adminQuotaLow, $0.text, remedy: $0.remedy) }
     }
 

@@ -48,7 +48,7 @@ package enum RemoteRoutes {
                 where: request.matches)
     }
 
-    /// 0.3.0 also responds with this to the routes that it lacks.
+    /// Other nodes compare this text.
     package static let localOnly: APIError = APIError(
         .refused, "this operation is not available from another machine",
         fix: "run it on the machine itself")

@@ -60,7 +60,7 @@ package struct KubectlCredentialModel: Codable, Hashable, Sendable {
     package let certificate: String
     package let key: String
     /// When to request the next certificate. It is relative, because clocks may differ.
-    package var renewInSeconds: Int?
+    package var renewInSeconds: Int
 }
 
 /// kubectl asks for a credential each time that it runs.
@@ -90,7 +90,7 @@ extension KubectlCredentialModel {
     fileprivate func aged(since issued: BootInstant) -> KubectlCredentialModel {
         let age = Int(clamping: (SystemClock.boot() - issued).components.seconds)
         var credential = self
-        credential.renewInSeconds = renewInSeconds.map { max($0 - age, 0) }
+        credential.renewInSeconds = max(renewInSeconds - age, 0)
         return credential
     }
 }

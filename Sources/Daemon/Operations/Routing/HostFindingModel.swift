@@ -2,7 +2,7 @@ import MeshBase
 
 /// The form in which `status` publishes a ``Diagnostic`` about the host's routes, sysctls or firewall.
 package struct HostFindingModel: Codable, Hashable, Sendable {
-    /// A stable identifier; absent in responses from older nodes.
+    /// A stable identifier.
     package var code: String?
     /// `interface`, `routes`, `exit` or `firewall`.
     package var subject: String

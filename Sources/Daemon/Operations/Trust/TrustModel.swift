@@ -37,32 +37,26 @@ package struct TrustModel: Codable, Hashable, Sendable {
     /// The hashes of the owner's delegations, ledger entries and cluster resets and choices, which
     /// a transfer of ownership must list.
     package var ownerObjects: [String] = []
-
-    // Nodes before 0.3.0 omit the following fields.
-
-    package var revoked: [RevokedNodeModel]?
+    package var revoked: [RevokedNodeModel] = []
     /// The name of the datastore's kind.
     package var datastore: String?
     /// By node ID, the highest role that each machine has ever had in the datastore.
-    package var grantedRoles: [String: TrustMemberModel.Role]?
+    package var grantedRoles: [String: TrustMemberModel.Role] = [:]
     /// The used part of the admin log, and of each admin key's quota.
-    package var logPercent: Int?
-    package var quotaPercent: [String: Int]?
+    package var logPercent: Int = 0
+    package var quotaPercent: [String: Int] = [:]
     /// The invitation that the node was started with, if it had joined before.
     package var unusedInvitation: String?
-
-    // Nodes before 0.4.0 omit the following fields.
-
     /// The mesh's DNS zone.
     package var zone: String?
     /// Always empty.
-    package var checkpointBlockers: [String]? = []
+    package var checkpointBlockers: [String] = []
     /// The IDs of the members whose joins the node is known to have.
-    package var synchronizedSponsors: [String]?
+    package var synchronizedSponsors: [String] = []
     /// How many revocations the ledger holds.
-    package var ledgerRevocations: Int?
+    package var ledgerRevocations: Int = 0
 
-    /// How current the node's view is. Nodes before 0.5.0 omit it.
+    /// How current the node's view is.  
     package var contact: ContactStage?
 
     package init(meshID: String, node: String, root: String, owner: String) {
@@ -99,20 +93,18 @@ package struct TrustMemberModel: Codable, Hashable, Sendable {
     package var confirmed: Bool = true
     /// The highest version of the member's ledger entries, which a `forget` entry specifies.
     package var ledgerVersion: UInt64 = 0
-    /// The protocol release and the membership certificate. Nodes before 0.3.0 omit them.
+    /// The protocol release and the membership certificate. 
     package var release: UInt16?
     package var certificateBase64: String?
-    // Nodes before 0.4.0 omit the following fields.
-    package var addresses: [String]?
+    package var addresses: [String] = []
     /// The subnets that the member advertises, and the prefixes within which it accepts routes.
-    package var routes: [String]?
-    package var acceptedRoutes: [String]?
-    package var offersExit: Bool?
-    // Nodes before 0.5.0 omit the following fields.
+    package var routes: [String] = []
+    package var acceptedRoutes: [String] = []
+    package var offersExit: Bool = false
     /// Whether the member is normally offline.
-    package var visitor: Bool?
+    package var visitor: Bool = false
     /// Whether the member responds at an address in the token or in `peer`.
-    package var configuredPeer: Bool?
+    package var configuredPeer: Bool = false
 
     package init(id: String, hostname: String?) {
         self.id = id

@@ -78,19 +78,6 @@ extension Cluster {
             isCandidate: bootstrapping.isCandidate || bootstrapping.isWitness,
             isVoter: certificate.roles.contains(.voter))
     }
-
-    /// Records whether a member's promises list the voters that it knows.
-    mutating func recordCapabilities(
-        _ capabilities: UInt32, of node: NodeID, _ context: inout StepContext
-    ) {
-        guard capabilities & Cluster.namesVoters != 0, bootstrapping.readyCAHash == nil,
-            !bootstrapping.sendsVoterList(node)
-        else { return }
-        stepBootstrap(.namesVoters(node), &context)
-    }
-
-    /// The capability bit of a node whose promises list the voters that it knows.
-    static let namesVoters: UInt32 = 8
 }
 
 /// Publishes bootstrap certificates in the ledger, so that they also reach nodes that are not

@@ -41,7 +41,7 @@ extension Cluster {
     }
 
     /// Lets the servers remove the machines that the admin log revokes. A revocation that is only in
-    /// the ledger (`withdraw`) leaves that to `cluster remove`, as in earlier releases.
+    /// the ledger (`withdraw`) leaves that to `cluster remove`.
     mutating func updateRevocations(_ revoked: Set<NodeID>, _ context: inout StepContext) {
         guard revoked != coordinator.revoked else { return }
         stepCoordinator(.revoked(revoked), &context)

@@ -58,7 +58,7 @@ extension Cluster {
     /// Asks a server to take the datastore's leadership from `nodes`, before they are revoked.
     ///
     /// - Returns: whether there is nothing left to wait for. Repeat the call until then, with a time
-    ///   limit, because servers of earlier releases do not respond.
+    ///   limit, because a server may not respond.
     package mutating func moveLeader(from nodes: [NodeID], _ context: inout StepContext) -> Bool {
         stepCoordinator(.moveLeader(from: nodes), &context)
         return coordinator.isLeaderMoved

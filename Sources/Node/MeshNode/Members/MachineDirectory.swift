@@ -47,7 +47,7 @@ package struct MachineDirectory: Sendable {
 
     func label(of member: NodeID) -> String { members.label(of: member) }
 
-    /// Returns a member's published facts. Empty until they arrive, and for earlier releases.
+    /// Returns a member's published facts. Empty until they arrive.
     package func facts(of node: NodeID) -> MachineFacts {
         node == id ? ownFacts : members[node]?.facts ?? MachineFacts()
     }

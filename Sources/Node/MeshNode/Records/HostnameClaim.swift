@@ -72,15 +72,15 @@ extension MachineFacts {
 struct HostnameRanking: Sendable {
     /// The lowest rank wins.
     struct Rank: Comparable {
-        fileprivate enum Standing: Comparable { case established, successor, requested, forgotten }
+        fileprivate enum Seniority: Comparable { case established, successor, requested, forgotten }
 
-        fileprivate let joinStatus: Standing
+        fileprivate let seniority: Seniority
         fileprivate let claim: HostnameClaim
         let node: NodeID
 
         static func < (first: Rank, second: Rank) -> Bool {
-            (first.joinStatus, first.claim.since, second.claim.inheritances, first.node)
-                < (second.joinStatus, second.claim.since, first.claim.inheritances, second.node)
+            (first.seniority, first.claim.since, second.claim.inheritances, first.node)
+                < (second.seniority, second.claim.since, first.claim.inheritances, second.node)
         }
     }
 
@@ -100,7 +100,7 @@ struct HostnameRanking: Sendable {
     }
 
     func rank(_ claim: HostnameClaim, of node: NodeID) -> Rank {
-        let joinStatus: Rank.Standing =
+        let seniority: Rank.Seniority =
             if isVoid(claim, of: node) {
                 .forgotten
             } else if claim.isEstablished {
@@ -108,6 +108,6 @@ struct HostnameRanking: Sendable {
             } else {
                 predecessors[node] == nil ? .requested : .successor
             }
-        return Rank(joinStatus: joinStatus, claim: claim, node: node)
+        return Rank(seniority: seniority, claim: claim, node: node)
     }
 }

@@ -10,9 +10,6 @@ import NetAddress
 /// 2. The owner of the bootstrap claim selects a range, publishes it, and moves to it before it
 ///    starts the datastore. A generation has only one owner, so this needs no agreement.
 /// 3. The READY certificate makes the choice permanent, in its ``BootstrapFacts``.
-///
-/// Earlier releases support only the token's range, so the range does not change while one of them
-/// is present.
 extension Records {
     /// Returns the index of the range that the bootstrap selected, or `nil` if there is none yet.
     private func agreedRange(_ mesh: RecordInputs) -> Int? {

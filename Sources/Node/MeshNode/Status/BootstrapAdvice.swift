@@ -265,12 +265,6 @@ struct BootstrapAdvice {
                 replacement("if they are permanently lost or were reinstalled"))
         }
         let electors = electors
-        let agents = online.filter { role(of: $0) == .agent && !electors.contains($0) }
-        if mayUseWitnesses, !agents.isEmpty {
-            remedy = remedy.or(
-                .manual("upgrade \(agents.map(named).names(joinedBy: "and"))"),
-                "if the agents run a release before 0.4.0, which cannot vote")
-        }
         remedy = remedy.or(changesToVote(online, policy))
         let missing = bootstrapping.quorum - electors.count
         if missing > 0 { remedy = remedy.or(.addMachines(missing)) }

@@ -47,7 +47,7 @@ package struct PathFinder {
     /// Configured addresses that get no hellos, but are still the first choice for streams and relays.
     var paused: Set<SocketAddress> = []
     /// The source of a configured peer's last welcome, if that is another address than the configured
-    /// one. Releases up to 0.4.0 respond from the address that their route selects.
+    /// one. 
     var responseSources: [SocketAddress: SocketAddress] = [:]
     var streams = StreamFallback()
     /// The destinations routed through the mesh.

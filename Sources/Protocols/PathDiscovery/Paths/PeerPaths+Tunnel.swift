@@ -6,8 +6,8 @@ import NetAddress
 /// 1. The failed path becomes ``PathState/filtered``. If it is direct, so does every other direct
 ///    path, because a filter for WireGuard's packets would cost seconds on each of them.
 /// 2. The usual search for a relay or a stream follows.
-/// 3. The responses to the peer's probes on those paths make it leave them too. Releases up to 0.4.0
-///    get no response instead. Either node can still relay for the other on such a path.
+/// 3. The responses to the peer's probes on those paths make it leave them too. Either node can
+///    still relay for the other on such a path.
 /// 4. A path is used again once it has carried a probe inside the tunnel: its ``TunnelProof``.
 struct TunnelFailure {
     /// Whether new direct paths need a proof.

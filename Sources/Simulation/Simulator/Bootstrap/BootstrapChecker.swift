@@ -39,12 +39,6 @@ final class BootstrapChecker {
             + scenario.clones > scenario.policy.diskLosses
     }
 
-    /// Whether there are more voters than the policy's limit, so that no decision is expected.
-    var expectsNoDecision: Bool {
-        scenario.rules.rejectsExcessVoters
-            && scenario.policy.voterLimit + scenario.excess > scenario.policy.identityLimit
-    }
-
     private func fail(_ text: String) {
         if violation == nil { violation = text }
     }
@@ -278,15 +272,9 @@ final class BootstrapChecker {
             }
         }
         let present = world.machines.filter { !$0.isClone }
-        if expectsNoDecision {
-            for machine in present where machine.bootstrapping?.view.alarm == nil {
-                fail("I8: \(machine.name) raises no alarm about too many voters")
-            }
-            return
-        }
         guard !exceedsFaultBudget else { return }
         guard let decided = world.decidedAt else {
-            if world.canDecide, !world.advisesUpdate {
+            if world.canDecide {
                 fail("liveness: no decision within a minute after the faults ended")
             }
             return

@@ -14,9 +14,6 @@ package struct BootstrapScenario: Sendable {
     /// Whether machines start as candidates and the protocol selects the voters. Otherwise all are
     /// voters from the start.
     package var electsVoters = false
-    /// The number of machines that run protocol release 1, whose promises list no voters. They vote
-    /// from the start and count the voters.
-    package var release1Machines = 0
     /// Machines start within this many milliseconds.
     package var startSpread = 6_000
 
@@ -162,8 +159,6 @@ package struct BootstrapScenario: Sendable {
         scenario.crashMidway = rng.number(0...0.005)
         scenario.faultDuration = rng.pause(10_000...40_000)
         scenario.startSpread = rng.chance(0.5) ? 3_000 : 35_000
-        // Keep the number of voters within what protocol release 1 tolerates.
-        if rng.chance(0.3) { scenario.release1Machines = rng.pick(0..<voters + losses + 1) }
         return scenario
     }
 

@@ -116,10 +116,6 @@ extension BootstrapSimulation {
             timing: scenario.timing)
         configuration.rules = scenario.rules
         configuration.mayBecomeVoter = machine.part == .voter
-        if runsRelease1(machine) {
-            configuration.rules.countsKnownVoters = false
-            configuration.rules.rejectsExcessVoters = true
-        }
         machine.powerOn(
             BootstrapElection(
                 configuration: configuration, restoring: machine.disk.record,
@@ -147,7 +143,7 @@ extension BootstrapSimulation {
             checker.isDamaged(machine)
             machine.number = nextNumber
             nextNumber += 1
-            if !scenario.electsVoters || runsRelease1(machine) {
+            if !scenario.electsVoters {
                 checker.voters.insert(machine.number)
             }
             tell("\(machine.name) loses its disk and gets a new identity")
@@ -269,10 +265,7 @@ extension BootstrapSimulation {
         }
         let isThere = able.contains { $0.identity == owner && $0.summary.phase != .refused }
         if !isThere {
-            // With too many voters, protocol release 1 gets no promises.
-            let isCrowded = checker.voters.count > scenario.policy.identityLimit
-            let voters = able.filter { $0.bootstrapping?.isCandidate == false }
-            let voter = voters.first { !isCrowded || !runsRelease1($0) } ?? leader
+            let voter = able.first { $0.bootstrapping?.isCandidate == false } ?? leader
             say(voter.bootstrapping?.view.takeoverProblem == nil ? .takeover : .reset, on: voter)
         }
     }
@@ -289,25 +282,10 @@ extension BootstrapSimulation {
         return bootstrapping.view.votingProblem == nil || bootstrapping.isCandidate
     }
 
-    func runsRelease1(_ machine: BootstrapMachine) -> Bool {
-        machine.index < scenario.release1Machines
-    }
-
     // MARK: - Completion
-
-    /// Whether the founder runs protocol release 1 and another machine recommends updating it.
-    var advisesUpdate: Bool {
-        machines.contains { runsRelease1($0) && $0.summary.isOwner }
-            && machines.contains { $0.summary.reason.hasSuffix("update edgevpn-swift there") }
-    }
 
     /// Whether a quorum of voters is left, including any that the policy requires.
     var canDecide: Bool {
-        // Protocol release 1 stops voting once it sees too many voters, but still counts as a
-        // voter.
-        if machines.contains(where: { runsRelease1($0) && $0.bootstrapping?.view.alarm != nil }) {
-            return false
-        }
         let able = machines.filter { $0.isUp && canVote($0) }
         if case .designated(let only) = scenario.policy.mode,
             !able.contains(where: { $0.identity == only })
@@ -331,7 +309,7 @@ extension BootstrapSimulation {
         let since = now - healedAt
         if since > BootstrapScenario.decisionLimit + .seconds(1), decidedAt == nil { return true }
         guard let decidedAt else {
-            return since > .seconds(20) && (checker.expectsNoDecision || !canDecide)
+            return since > .seconds(20) && !canDecide
         }
         return scenario.electsVoters || isComplete || needsOperator
             || now - decidedAt > BootstrapScenario.completionLimit

@@ -203,8 +203,6 @@ extension BootstrapSimulation {
     ) {
         let sender = BootstrapSimulation.node(number)
         switch wire {
-        // Protocol release 1 ignores message type 13, a promise that lists voters.
-        case .bootstrapping where runsRelease1(machine) && bytes.dropFirst().first == 13: break
         case .bootstrapping:
             step(machine, bootstrapping: .message(bytes, from: sender), midStepCrash)
         case .cluster: step(machine, cluster: .message(bytes, from: sender), midStepCrash)
@@ -228,12 +226,6 @@ extension BootstrapSimulation {
     func meet(_ reachable: [Int], at machine: BootstrapMachine) {
         machine.reachable = reachable
         introduce(reachable, to: machine)
-        if scenario.electsVoters, !runsRelease1(machine) {
-            let peers = machines.filter {
-                reachable.contains($0.number) && !runsRelease1($0)
-            }
-            for peer in peers { machine.withBootstrap { $0.noteVoterListSupport(peer.identity) } }
-        }
         step(machine, bootstrapping: .reachable(reachable.map(BootstrapSimulation.node)))
         let peers = machines.filter { !$0.isClone }.map { other in
             other.peer(

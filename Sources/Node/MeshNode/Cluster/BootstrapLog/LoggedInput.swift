@@ -48,7 +48,6 @@ extension BootstrapInput {
         case .split(let isSplit): "split \(word(isSplit))"
         case .operatorFollow: "operator-follow"
         case .voterSeen(let voter): "voter-seen \(voter)"
-        case .namesVoters(let voter): "names-voters \(voter)"
         case .reachable(let nodes): "reachable \(words(nodes) { "\($0)" })"
         case .datastoreReady(let caHash, let facts):
             "datastore-ready \(word(caHash))\(factsField(facts))"
@@ -81,7 +80,6 @@ extension BootstrapInput {
         case "split": self = .split(try words.flag())
         case "operator-follow": self = .operatorFollow
         case "voter-seen": self = .voterSeen(try words.node())
-        case "names-voters": self = .namesVoters(try words.node())
         case "reachable": self = .reachable(try words.nodes())
         case "datastore-ready":
             let caHash = try words.bytes32()
@@ -124,7 +122,6 @@ extension ClusterStake {
         }
     }
 
-    /// Also reads the cluster's activity, which 0.5.0 logged instead.
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "data":
