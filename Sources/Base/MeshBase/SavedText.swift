@@ -1,48 +1,58 @@
-/// Normalizes a text file from any editor or platform to UTF-8 with LF line endings.
+/// A line of a file that is neither UTF-8, nor UTF-16 with a byte order mark.
+package struct EncodingProblem: Error, Hashable, Sendable {
+    package let line: Int
+}
+
+/// Returns the ``normalizedText(_:)`` of a file that the operator has saved. Only its comments may
+/// have another encoding, because a replaced byte would change a value.
+package func savedText(_ bytes: [UInt8]) throws(EncodingProblem) -> String {
+    let text = normalizedText(bytes)
+    for (index, line) in text.split(separator: 10, omittingEmptySubsequences: false).enumerated() {
+        let comment = line.indices.first { position in
+            line[position] == UInt8(ascii: "#")
+                && (position == line.startIndex || line[position - 1] <= UInt8(ascii: " "))
+        }
+        let code = line[..<(comment ?? line.endIndex)]
+        if code.contains(0) || String(validating: code, as: UTF8.self) == nil {
+            throw EncodingProblem(line: index + 1)
+        }
+    }
+    return String(decoding: text, as: UTF8.self)
+}
+
+/// Converts a file that is valid UTF-16 with a byte order mark to UTF-8, and leaves any other unchanged.
+package func utf8Bytes(ofFile bytes: [UInt8]) -> [UInt8] {
+    let isBigEndian = bytes.starts(with: [0xFE, 0xFF])
+    guard isBigEndian || bytes.starts(with: [0xFF, 0xFE]), bytes.count.isMultiple(of: 2) else {
+        return bytes
+    }
+    let units = stride(from: 2, to: bytes.count, by: 2).map { index in
+        let unit = UInt16(bytes[index]) << 8 | UInt16(bytes[index + 1])
+        return isBigEndian ? unit : unit.byteSwapped
+    }
+    return String(validating: units, as: UTF16.self).map { Array($0.utf8) } ?? bytes
+}
+
+/// Returns a file's or pasted text as UTF-8 with LF line endings, without invisible characters, and
+/// with spaces for no-break spaces. Bytes that are not text stay, so that a parser can report them.
 ///
-/// Converts UTF-16, removes byte-order marks and zero-width characters, replaces no-break spaces
-/// with spaces, and converts CR and CRLF. Other bytes are left unchanged.
+/// The result determines the keys of a mesh with an edgevpn token.
 package func normalizedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
-    let bytes = Array(bytes)
-    let source = utf16Text(bytes).map { Array($0.utf8) } ?? bytes
+    let source = utf8Bytes(ofFile: Array(bytes))
     var result: [UInt8] = []
     result.reserveCapacity(source.count)
-    var index = 0
-    while index < source.count {
-        switch source[index] {
-        case 13:
-            result.append(10)
-            if index + 1 < source.count, source[index + 1] == 10 { index += 1 }
-        case 0xC2 where source[index...].starts(with: [0xC2, 0xA0]):
-            result.append(32)
-            index += 1
-        case 0xE2 where source[index...].starts(with: [0xE2, 0x80, 0xAF]):
-            result.append(32)
-            index += 2
-        case 0xE2 where zeroWidthSequences.contains { source[index...].starts(with: $0) }:
-            index += 2
-        case 0xEF where source[index...].starts(with: [0xEF, 0xBB, 0xBF]): index += 2
-        default: result.append(source[index])
-        }
-        index += 1
+    var rest = source[...]
+    while let byte = rest.first {
+        let match =
+            byte == 13 || byte >= 0xC2 ? replacements.first { rest.starts(with: $0.old) } : nil
+        if let match { result += match.new } else { result.append(byte) }
+        rest.removeFirst(match?.old.count ?? 1)
     }
     return result
 }
 
-/// U+200B to U+200F and U+2060: invisible characters that get copied from web pages.
-private let zeroWidthSequences: [[UInt8]] =
-    (0x8B...0x8F).map { [0xE2, 0x80, $0] } + [[0xE2, 0x81, 0xA0]]
-
-/// Detects UTF-16 by its byte-order mark, or by a zero byte in each of the first code units.
-private func utf16Text(_ bytes: [UInt8]) -> String? {
-    guard bytes.count >= 4, bytes.count.isMultiple(of: 2) else { return nil }
-    let isLittle =
-        bytes.starts(with: [0xFF, 0xFE]) || bytes[0] != 0 && bytes[1] == 0 && bytes[3] == 0
-    let isBig = bytes.starts(with: [0xFE, 0xFF]) || bytes[0] == 0 && bytes[1] != 0 && bytes[2] == 0
-    guard isLittle || isBig else { return nil }
-    let units = stride(from: 0, to: bytes.count, by: 2).map { location in
-        let (first, second) = (UInt16(bytes[location]), UInt16(bytes[location + 1]))
-        return isLittle ? second << 8 | first : first << 8 | second
-    }
-    return String(decoding: units, as: UTF16.self)
-}
+private let replacements: [(old: [UInt8], new: [UInt8])] = [
+    ("\r\n", "\n"), ("\r", "\n"), ("\u{A0}", " "), ("\u{202F}", " "), ("\u{FEFF}", ""),
+    ("\u{200B}", ""), ("\u{200C}", ""), ("\u{200D}", ""), ("\u{200E}", ""), ("\u{200F}", ""),
+    ("\u{2060}", ""),
+].map { (old: String, new: String) in (Array(old.utf8), Array(new.utf8)) }

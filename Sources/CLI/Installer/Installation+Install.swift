@@ -160,9 +160,8 @@ extension Installation {
                 fix: "move them to \(root)\(ConfigFiles.installedDropIns)")
         }
         let text =
-            try configFile.map { try readFile($0, limit: 65_536) }.map {
-                String(decoding: normalizedText($0), as: UTF8.self)
-            } ?? ServiceConfigFile.text(flags)
+            try configFile.map { try readSavedText($0, limit: 65_536) }
+            ?? ServiceConfigFile.text(flags)
         guard let old = fileText(path, limit: 65_536) else {
             return (InstalledService.configFile, text)
         }

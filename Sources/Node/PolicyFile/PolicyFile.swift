@@ -67,8 +67,15 @@ package struct PolicyFile: Sendable {
             throw ConfigError(
                 path: path, message: "the file is larger than 1 MiB", fix: "specify a policy file")
         }
+        let saved: String
+        do { saved = try savedText(bytes) } catch {
+            throw ConfigError(
+                path: path, line: error.line, message: "the line is not UTF-8 text",
+                fix: "save the file as UTF-8")
+        }
         // Text that was pasted from a Markdown page may include its code fences.
-        let text = String(decoding: normalizedText(bytes), as: UTF8.self)
+        let text =
+            saved
             .split(separator: "\n", omittingEmptySubsequences: false)
             .map { $0.hasPrefix("```") ? "" : $0 }.joined(separator: "\n")
         let documents = try readYAMLDocuments(text, file: path).filter { $0.content != .null }

@@ -1,4 +1,5 @@
 import Glibc
+import MeshBase
 
 /// The system's error message for a failed read.
 package struct ReadFailure: Error {
@@ -40,4 +41,12 @@ package func readFile(_ path: String, limit: Int, option: String) throws(Command
 /// The text in the first `limit` bytes of a file, or `nil` if it cannot be read.
 package func fileText(_ path: String, limit: Int) -> String? {
     (try? readFile(path, limit: limit)).map { String(decoding: $0, as: UTF8.self) }
+}
+
+/// The text of a file that the operator has saved; see `savedText`.
+package func readSavedText(_ path: String, limit: Int) throws(ReadFailure) -> String {
+    let bytes = try readFile(path, limit: limit)
+    do { return try savedText(bytes) } catch {
+        throw ReadFailure(reason: "line \(error.line) is not UTF-8 text")
+    }
 }

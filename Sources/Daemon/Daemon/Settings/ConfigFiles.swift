@@ -69,7 +69,7 @@ package enum ConfigFiles {
     }
 
     static func text(of path: String) throws(ReadFailure) -> String {
-        String(decoding: normalizedText(try readFile(path, limit: 1 << 20)), as: UTF8.self)
+        try readSavedText(path, limit: 1 << 20)
     }
 
     private static func entries(in directory: String) throws(FileSystemError) -> [String] {

@@ -62,7 +62,7 @@ package func candidateTokens(inFile file: String?, network: String?) throws(Comm
 /// in error messages.
 package func tokenText(inFile file: String, path: String) throws(CommandFailure) -> String {
     do throws(ReadFailure) {
-        return String(decoding: normalizedText(try readFile(file, limit: 65_536)), as: UTF8.self)
+        return try readSavedText(file, limit: 65_536)
     } catch {
         if (try? parseToken(file, path: path)) != nil || file.contains(NetworkToken.prefix) {
             throw .usageError(

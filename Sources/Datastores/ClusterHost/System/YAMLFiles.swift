@@ -4,9 +4,7 @@ import YAML
 
 /// Reads a file in one of YAML's encodings: UTF-8, or UTF-16 with a byte order mark.
 func readYAMLText(_ path: String) throws(HostFailure) -> String {
-    let bytes = try readFile(path)
-    let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
-    return String(decoding: isUTF16 ? normalizedText(bytes) : bytes, as: UTF8.self)
+    String(decoding: utf8Bytes(ofFile: try readFile(path)), as: UTF8.self)
 }
 
 /// Returns the first document of a YAML or JSON file.

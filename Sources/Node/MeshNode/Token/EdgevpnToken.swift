@@ -59,7 +59,16 @@ package enum EdgevpnToken {
         guard digits.utf8.count <= NetworkToken.textLimit, !digits.hasPrefix(NetworkToken.prefix),
             let bytes = [UInt8](base64: digits)
         else { return nil }
-        return String(validating: normalizedText(bytes), as: UTF8.self)
+        return String(validating: normalizedText(impliedMark(of: bytes) + bytes), as: UTF8.self)
+    }
+
+    /// A stored token may encode UTF-16 without a byte order mark, and must keep its mesh.
+    private static func impliedMark(of bytes: [UInt8]) -> [UInt8] {
+        switch bytes.prefix(4).map({ $0 == 0 }) {
+        case [false, true, false, true]: [0xFF, 0xFE]
+        case [true, false, true, false]: [0xFE, 0xFF]
+        default: []
+        }
     }
 
     /// Returns the hash of the YAML file, or `nil` unless it is valid and has its secrets.
