@@ -6,23 +6,21 @@ struct TypeSizeTests {
 
     /// The types above the limit, each with the length that it must not exceed. Only lower these.
     private static let largeTypes: [String: Int] = [
-        "Node": 2_750,
-        "DeploymentRun": 2_680,
-        "PathFinder": 2_650,
-        "BootstrapElection": 2_490,
-        "Simulation": 1_990,
+        "PathFinder": 2_480,
+        "BootstrapElection": 2_270,
+        "Node": 2_160,
         "PacketWorker": 1_970,
         "Records": 1_410,
         "Roster": 1_390,
         "DatastoreHost": 1_380,
         "LedgerState": 1_280,
-        "Cluster": 1_210,
         "AdminSession": 1_200,
+        "Cluster": 1_200,
         "LeaseManager": 1_160,
         "Reachability": 1_130,
         "Peering": 1_110,
-        "BootstrapSimulation": 1_060,
         "Lifecycle": 1_050,
+        "BootstrapSimulation": 1_030,
     ]
 
     /// The lines of each top-level type of a module, with those of its extensions.

@@ -29,7 +29,7 @@ struct AddedSiteTests {
             repeating: layout == .twoHomes ? .portRestricted : .symmetric, count: 6)
         options.sharedLANs = [1: 0, 2: 0, 4: 3, 5: 3]
         let world = Simulation(options: options)
-        world.setUplinks(delay: .milliseconds(50), loss: 0.01)
+        world.network.setUplinks(delay: .milliseconds(50), loss: 0.01)
         return world
     }
 
@@ -61,7 +61,7 @@ struct AddedSiteTests {
 
     private func finding(on index: Int, in world: Simulation) throws -> Diagnostic {
         var status = try #require(world.status(of: index))
-        world.node(of: index)?.addFindings(to: &status)
+        world.node(of: index)?.findings.add(to: &status)
         return try #require(status.bootstrap)
     }
 

@@ -92,12 +92,12 @@ struct AddressPlanSimulationTests {
         let node = try #require(world.node(of: 3))
         #expect(node.ipv4 == nil)
         #expect(node.ipv4Range == Self.plan.block)
-        let warning = try #require(node.warnings.first)
+        let warning = try #require(node.findings.warnings.first)
         #expect(warning.contains("\(Self.plan.block) on eth1"), "\(warning)")
         #expect(warning.contains("remove that route"), "\(warning)")
         world.setOutsideNetworks([], of: 3)
         expectConverged(world)
-        #expect(world.node(of: 3)?.warnings == [])
+        #expect(world.node(of: 3)?.findings.warnings == [])
     }
 
     @Test("An address in use survives an announced conflict and a restart")
@@ -111,7 +111,7 @@ struct AddressPlanSimulationTests {
         world.crash(1, downTime: .seconds(5))
         world.run(until: world.now + .seconds(10))
         #expect(world.node(of: 1)?.ipv4 == address)
-        #expect(world.node(of: 1)?.warnings.count == 1)
+        #expect(world.node(of: 1)?.findings.warnings.count == 1)
         let overlap = world.node(of: 1)?.rangeOverlap(trusted: [Self.plan.block])
         #expect(overlap?.addressesInUse == [0, 1].compactMap { world.node(of: $0)?.ipv4 }.sorted())
     }
@@ -126,7 +126,7 @@ struct AddressPlanSimulationTests {
         world.setOutsideNetworks([other], of: 1)
         world.run(until: world.now + .seconds(5))
         #expect(world.node(of: 1)?.ipv4 == nil)
-        #expect(world.node(of: 1)?.warnings.count == 1)
+        #expect(world.node(of: 1)?.findings.warnings.count == 1)
         world.setOutsideNetworks([], of: 1)
         expectConverged(world)
         #expect(world.node(of: 1)?.ipv4 == address)

@@ -9,7 +9,7 @@ import Testing
 struct ClusterAdviceTests {
     private func findings(in world: Simulation) throws -> [Diagnostic] {
         var status = try #require(world.status(of: 0))
-        world.node(of: 0)?.addFindings(to: &status)
+        world.node(of: 0)?.findings.add(to: &status)
         return status.diagnostics
     }
 

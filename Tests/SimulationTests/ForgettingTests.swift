@@ -93,7 +93,7 @@ struct ForgettingTests {
         world.run(until: world.now + .seconds(10))
         let (server, address) = (try world.id(of: 2), world.node(of: 2)?.ipv4)
         // Without a quorum, the datastore cannot remove the machine.
-        world.requireDatastoreQuorum()
+        world.hosts.requireDatastoreQuorum()
         for index in [1, 2] { world.shutDown(index) }
         world.run(until: world.now + .seconds(5))
         try forget(server, in: world)

@@ -34,7 +34,7 @@ struct HostnameSimulationTests {
     }
 
     private func finding(on index: Int, in mesh: AdministeredMesh) throws -> Diagnostic? {
-        try mesh.node(index).problems.first { $0.has(.duplicateHostname) }
+        try mesh.node(index).findings.problems.first { $0.has(.duplicateHostname) }
     }
 
     @Test("The first holder keeps its hostname, whatever the IDs and the clocks")
@@ -192,13 +192,15 @@ struct HostnameSimulationTests {
             Remedy(.addToAccessPolicy(Remedy.Machine(mesh.ids[1], name: name), list: "exits"))
         }
         try expectHolder(1, on: [0, 1], in: mesh)
-        #expect(try mesh.node(0).withUniqueNames(advice("n1")) == advice("n1"))
+        #expect(try mesh.node(0).findings.withUniqueNames(advice("n1")) == advice("n1"))
 
         mesh.start(2)
         try expectHolder(1, in: mesh)
         mesh.run(seconds: 10)
         for index in [0, 1] {
-            #expect(try mesh.node(index).withUniqueNames(advice("n1")) == advice(mesh.ids[1].short))
+            #expect(
+                try mesh.node(index).findings.withUniqueNames(advice("n1"))
+                    == advice(mesh.ids[1].short))
         }
     }
 

@@ -112,7 +112,7 @@ struct InvitationTests {
         mesh.run(10)
         mesh.start([1], with: invitation)
         mesh.run(20)
-        let problems = try mesh.node(1).problems
+        let problems = try mesh.node(1).findings.problems
         #expect(problems.contains { $0.has(.notJoined) }, "\(problems)")
         #expect(!problems.contains { $0.has(.differentMesh) })
     }

@@ -83,7 +83,7 @@ final class InvitedMesh {
         } ?? false
     }
 
-    func warning(_ index: Int) -> String { world.node(of: index)?.warnings.first ?? "" }
+    func warning(_ index: Int) -> String { world.node(of: index)?.findings.warnings.first ?? "" }
 
     /// Returns the uses that are left according to one machine.
     func remainingUses(of invitation: NetworkToken, on index: Int = 0) throws -> Int {

@@ -15,17 +15,17 @@ import Testing
             machines: [.init(0), .init(1), .init(2, site: 1, [.hub])])
         let run = DeploymentRun(deployment, through: .boot, configure: { $0.keepsLogs = keepsLogs })
         try #require(run.failure == nil, "\(run.report)")
-        run.simulation.electDatastoreLeader(2)
+        run.simulation.hosts.electDatastoreLeader(2)
         return run.simulation
     }
 
     @Test("The leadership moves to the inferred site with two servers, stays there, and replays")
     func leadershipMoves() throws {
         let world = try twoSites(keepsLogs: true)
-        #expect(!world.run(until: world.now + .seconds(20)) { $0.datastoreLeader != 2 })
-        try world.require("the leadership moves", within: 40) { $0.datastoreLeader != 2 }
-        let leader = try #require(world.datastoreLeader)
-        #expect(!world.run(until: world.now + .seconds(150)) { $0.datastoreLeader != leader })
+        #expect(!world.run(until: world.now + .seconds(20)) { $0.hosts.datastoreLeader != 2 })
+        try world.require("the leadership moves", within: 40) { $0.hosts.datastoreLeader != 2 }
+        let leader = try #require(world.hosts.datastoreLeader)
+        #expect(!world.run(until: world.now + .seconds(150)) { $0.hosts.datastoreLeader != leader })
         let logs = (0..<3).flatMap(world.bootstrapLogs)
         #expect(logs.flatMap { $0.ranges(of: " move-leader ") }.count == 1)
         for log in logs { #expect(try NodeLogReplay(log).difference == nil) }
@@ -40,20 +40,20 @@ import Testing
                 return health?.placement.findings.contains { $0.code == "remote-leader" } == true
             }
         }
-        world.rejectsLeaderMoves = true
+        world.hosts.rejectsLeaderMoves = true
         #expect(!world.run(until: world.now + .seconds(240)) { reports($0) > 0 })
         try world.require("the servers report it", within: 100) { reports($0) == 3 }
-        world.rejectsLeaderMoves = false
+        world.hosts.rejectsLeaderMoves = false
         try world.require("the reports end", within: 240) { reports($0) == 0 }
-        #expect(world.datastoreLeader != 2)
+        #expect(world.hosts.datastoreLeader != 2)
     }
 
     @Test("The leadership stays while one of the two servers is down")
     func tieCausesNoMove() throws {
         let world = try twoSites()
         world.crash(1, downTime: .seconds(150))
-        #expect(!world.run(until: world.now + .seconds(150)) { $0.datastoreLeader != 2 })
-        try world.require("the leadership moves", within: 120) { $0.datastoreLeader != 2 }
+        #expect(!world.run(until: world.now + .seconds(150)) { $0.hosts.datastoreLeader != 2 })
+        try world.require("the leadership moves", within: 120) { $0.hosts.datastoreLeader != 2 }
     }
 
     @Test("The leadership stays until an upgrade is over, however slow it is")
@@ -68,8 +68,8 @@ import Testing
             }
         }
         try publish(.replace)
-        #expect(!world.run(until: world.now + .seconds(300)) { $0.datastoreLeader != 2 })
+        #expect(!world.run(until: world.now + .seconds(300)) { $0.hosts.datastoreLeader != 2 })
         try publish(.over)
-        try world.require("the leadership moves", within: 260) { $0.datastoreLeader != 2 }
+        try world.require("the leadership moves", within: 260) { $0.hosts.datastoreLeader != 2 }
     }
 }

@@ -50,7 +50,7 @@ struct LedgerQuotaTests {
             let node = world.node(of: 0)
             var status = world.status(of: 0)
             if var found = status {
-                node?.addFindings(to: &found)
+                node?.findings.add(to: &found)
                 status = found
             }
             return [

@@ -15,7 +15,7 @@ struct MaintenanceSimulationTests {
             seed: 1, machines: 4, policy: BootstrapPolicy(voterLimit: 3))
         options.agents = 1
         let world = Simulation(options: options)
-        world.requireDatastoreQuorum()
+        world.hosts.requireDatastoreQuorum()
         try settle(world)
         return world
     }
@@ -33,8 +33,10 @@ struct MaintenanceSimulationTests {
     }
 
     private func outcome(_ world: Simulation, on index: Int) -> MaintenanceOutcome? {
-        world.run(until: world.now + .seconds(300)) { $0.maintenanceOutcome(on: index) != .running }
-        return world.maintenanceOutcome(on: index)
+        world.run(until: world.now + .seconds(300)) {
+            $0.hosts.maintenanceOutcome(on: index) != .running
+        }
+        return world.hosts.maintenanceOutcome(on: index)
     }
 
     private func entries(_ key: String, in world: Simulation) -> [[UInt8]] {
@@ -48,7 +50,7 @@ struct MaintenanceSimulationTests {
         var report = MaintenanceReport()
         report.certificateExpiry = 1_700_000_000 + 40 * 86_400
         var restarts: [(machine: Int, at: BootInstant)] = []
-        world.maintenanceObserver = { [unowned world] machine, task in
+        world.hosts.maintenanceObserver = { [unowned world] machine, task in
             if case .restart = task { restarts.append((machine, world.now)) }
         }
         for index in 0..<4 {
@@ -70,20 +72,20 @@ struct MaintenanceSimulationTests {
     @Test("A restore needs --without for lost servers, which rejoin when they return")
     func restoreWithoutLostServers() throws {
         let world = try cluster()
-        world.restore(on: 3)
+        world.hosts.restore(on: 3)
         #expect(outcome(world, on: 3) == .rejected("this machine is not a server of the cluster"))
-        world.restore(on: 0, without: [1])
+        world.hosts.restore(on: 0, without: [1])
         #expect(outcome(world, on: 0) == .rejected("the datastore still runs on n1"))
-        world.restore(on: 0, without: [3])
+        world.hosts.restore(on: 0, without: [3])
         #expect(outcome(world, on: 0) == .rejected("no other server is named n3"))
         for index in [1, 2] { world.crash(index) }
         world.run(until: world.now + .seconds(60))
-        world.restore(on: 0, without: [1])
+        world.hosts.restore(on: 0, without: [1])
         #expect(
             outcome(world, on: 0)
                 == .rejected("n2 cannot be reached, and the datastore may still be running there"))
         #expect(entries(RestoreKey.order, in: world).isEmpty)
-        world.restore(on: 0, without: [1, 2])
+        world.hosts.restore(on: 0, without: [1, 2])
         #expect(outcome(world, on: 0) == .done)
         #expect(world.status(of: 0)?.cluster.members.count == 1)
         // Together, they could have a quorum and acknowledge a write before they learn of the restore.
@@ -100,12 +102,12 @@ struct MaintenanceSimulationTests {
         let world = try cluster()
         for last in 1... {
             var count = 0
-            world.maintenanceObserver = { [unowned world] machine, _ in
+            world.hosts.maintenanceObserver = { [unowned world] machine, _ in
                 guard machine == victim else { return }
                 count += 1
                 if count == last { world.crash(victim, downTime: .seconds(downSeconds)) }
             }
-            world.restore(on: 0)
+            world.hosts.restore(on: 0)
             let result = outcome(world, on: 0)
             try settle(world)
             guard count < last else { continue }
@@ -117,12 +119,12 @@ struct MaintenanceSimulationTests {
     @Test("A server that crashes while it stops resumes after the restore is canceled")
     func crashBeforeCancellation() throws {
         let world = try cluster()
-        world.maintenanceObserver = { [unowned world] machine, task in
+        world.hosts.maintenanceObserver = { [unowned world] machine, task in
             if machine == 1, case .hold = task { world.crash(1) }
         }
-        world.restore(on: 0)
+        world.hosts.restore(on: 0)
         #expect(outcome(world, on: 0) == .failed("the datastore did not stop on n1"))
-        world.maintenanceObserver = nil
+        world.hosts.maintenanceObserver = nil
         world.heal()
         try settle(world)
     }
@@ -130,10 +132,10 @@ struct MaintenanceSimulationTests {
     @Test("Two restores that start together change no data")
     func concurrentRestores() throws {
         let world = try cluster()
-        world.maintenanceObserver = { _, task in
+        world.hosts.maintenanceObserver = { _, task in
             if case .reset = task { Issue.record("a datastore was reset") }
         }
-        for index in [0, 1] { world.restore(on: index) }
+        for index in [0, 1] { world.hosts.restore(on: index) }
         for index in [0, 1] { #expect(![.done, .running].contains(outcome(world, on: index))) }
         try settle(world)
     }
@@ -142,14 +144,14 @@ struct MaintenanceSimulationTests {
     func upgradeWaitsForEachNode() throws {
         let (world, version) = (try cluster(), "v1.31.0+k3s1")
         var upgraded: [Int] = []
-        world.maintenanceObserver = { [unowned world] machine, task in
+        world.hosts.maintenanceObserver = { [unowned world] machine, task in
             guard case .install = task else { return }
-            #expect(upgraded.allSatisfy { world.kubeletVersion(of: $0) == version })
+            #expect(upgraded.allSatisfy { world.hosts.kubeletVersion(of: $0) == version })
             upgraded.append(machine)
         }
-        world.upgrade(on: 0, to: version)
+        world.hosts.upgrade(on: 0, to: version)
         #expect(outcome(world, on: 0) == .done, "\(world.traceTail())")
-        #expect(upgraded == [1, 2, 0, 3] && world.kubeletVersion(of: 3) == version)
+        #expect(upgraded == [1, 2, 0, 3] && world.hosts.kubeletVersion(of: 3) == version)
         let reports = try entries(MaintenanceReport.key, in: world).map {
             try MaintenanceReport(decoding: $0)
         }
@@ -160,34 +162,34 @@ struct MaintenanceSimulationTests {
     func failedUpgradeIsReverted() throws {
         let world = try cluster()
         var installed: [Int] = []
-        world.maintenanceObserver = { machine, task in
+        world.hosts.maintenanceObserver = { machine, task in
             if case .install = task { installed.append(machine) }
         }
-        world.upgrade(on: 0, isBroken: true)
+        world.hosts.upgrade(on: 0, isBroken: true)
         guard case .failed(let reason) = outcome(world, on: 0) else {
             Issue.record("the upgrade did not fail: \(world.traceTail())")
             return
         }
         #expect(reason.contains("v1.30.0+k3s1 is installed again") && installed == [1])
         try settle(world)
-        #expect((0..<4).allSatisfy { world.kubeletVersion(of: $0) == "v1.30.0+k3s1" })
+        #expect((0..<4).allSatisfy { world.hosts.kubeletVersion(of: $0) == "v1.30.0+k3s1" })
     }
 
     @Test("An interrupted upgrade is closed at the next start, and can be repeated")
     func interruptedUpgrade() throws {
         let world = try cluster()
-        world.maintenanceObserver = { [unowned world] _, task in
+        world.hosts.maintenanceObserver = { [unowned world] _, task in
             if case .install = task { world.crash(0, downTime: .seconds(2)) }
         }
-        world.upgrade(on: 0)
+        world.hosts.upgrade(on: 0)
         #expect(outcome(world, on: 0) == .interrupted)
         try settle(world)
         let phases = try entries(ClusterUpgradeRequest.key, in: world).map {
             try ClusterUpgradeRequest(decoding: $0).phase
         }
         #expect(phases == [.over])
-        world.maintenanceObserver = nil
-        world.upgrade(on: 2)
+        world.hosts.maintenanceObserver = nil
+        world.hosts.upgrade(on: 2)
         #expect(outcome(world, on: 2) == .done, "\(world.traceTail())")
     }
 
@@ -201,7 +203,7 @@ struct MaintenanceSimulationTests {
             members: (0..<3).compactMap { world.nodeID(of: $0) }, proof: .zero)
         let upgrade = ClusterUpgradeRequest(number: 1, phase: .check, hash: .zero, path: "/k3s")
         var verifiers: Set<Int> = []
-        world.maintenanceObserver = { machine, task in
+        world.hosts.maintenanceObserver = { machine, task in
             switch task {
             case .inspect, .proveUpgrade: verifiers.insert(machine)
             default: Issue.record("n\(machine) ran \(task)")

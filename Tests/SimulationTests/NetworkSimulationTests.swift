@@ -72,14 +72,14 @@ struct NetworkSimulationTests {
             let network = Network(seed: seed)
             try network.settle()
             let filter = RouterFilter(types: RouterFilter.wireGuardTypes, directions: directions)
-            network.world.setFilter(filter, of: 1)
+            network.world.network.setFilter(filter, of: 1)
             let lost = network.lostPings(from: near, to: far, for: 400)
             #expect(
                 !lost.isEmpty && lost.allSatisfy { $0 < 15 },
                 "\(near) to \(far) lost \(lost): \(network.world.traceTail())")
             #expect(network.peer(far, of: near)?.tunnel == .working)
 
-            network.world.setFilter(nil, of: 1)
+            network.world.network.setFilter(nil, of: 1)
             // A relay drops a few packets while the ends of its own path change it one after the other.
             #expect(network.lostPings(from: near, to: far, for: 60).count <= 1, "\(near) to \(far)")
             for (one, other) in [(near, far), (far, near)] {
@@ -95,7 +95,7 @@ struct NetworkSimulationTests {
     func filteredHandshakes(far: Int, seed: UInt64) throws {
         let network = Network(seed: seed)
         try network.settle()
-        network.world.setFilter(RouterFilter(types: [1, 2, 5, 6]), of: 1)
+        network.world.network.setFilter(RouterFilter(types: [1, 2, 5, 6]), of: 1)
         let lost = network.lostPings(from: 1, to: far, for: 900)
         #expect(lost.count <= 3, "lost \(lost): \(network.world.traceTail())")
     }
@@ -104,7 +104,7 @@ struct NetworkSimulationTests {
     func relaysOnFilteredPaths(seed: UInt64) throws {
         let network = Network(seed: seed, hasTCP: false)
         try network.settle()
-        network.world.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
+        network.world.network.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
         for far in [2, 0] {
             let lost = network.lostPings(from: 1, to: far, for: 300)
             #expect(
@@ -118,13 +118,13 @@ struct NetworkSimulationTests {
         try network.settle()
         network.world.changeSettings(of: 0) { $0.relay = .off }
         network.world.changeSettings(of: 2) { $0.relay = .off }
-        network.world.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
+        network.world.network.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
         _ = network.lostPings(from: 1, to: 0, for: 15)
         for _ in 0..<30 {
             #expect(network.peer(0, of: 1)?.tunnel == .failed)
             network.world.run(until: network.world.now + .seconds(20))
         }
-        network.world.setFilter(nil, of: 1)
+        network.world.network.setFilter(nil, of: 1)
         network.world.run(until: network.world.now + .seconds(60))
         #expect(network.peer(0, of: 1)?.tunnel == .working, "\(network.world.traceTail())")
         #expect(network.lostPings(from: 1, to: 0, for: 5) == [])
@@ -153,7 +153,7 @@ struct NetworkSimulationTests {
         arguments: [1_100, 830, 815, 600], seeds)
     func smallPath(limit: Int, seed: UInt64) throws {
         let network = Network(seed: seed)
-        network.world.setFilter(RouterFilter(sizeLimit: limit), of: 1)
+        network.world.network.setFilter(RouterFilter(sizeLimit: limit), of: 1)
         try network.settle()
         for writer in [0, 1] {
             network.world.write([UInt8](repeating: 7, count: 900), key: "large", on: writer)
@@ -171,7 +171,7 @@ struct NetworkSimulationTests {
     func narrowInOneDirection(seed: UInt64) throws {
         let network = Network(seed: seed)
         try network.settle()
-        network.world.setFilter(RouterFilter(sizeLimit: 600, directions: [.inbound]), of: 1)
+        network.world.network.setFilter(RouterFilter(sizeLimit: 600, directions: [.inbound]), of: 1)
         network.world.write([UInt8](repeating: 7, count: 900), key: "large", on: 0)
         let hasArrived = network.world.run(until: network.world.now + .seconds(60)) {
             $0.ledgersAgree
@@ -187,33 +187,34 @@ struct NetworkSimulationTests {
         let world = network.world
         let second =
             isOnStandbyUplink
-            ? world.addStandbyUplink(to: 0, behind: nil) : world.addFloatingAddress(to: 0)
-        world.setPeers([second], of: 1)
+            ? world.network.addStandbyUplink(to: 0, behind: nil)
+            : world.network.addFloatingAddress(to: 0)
+        world.network.setPeers([second], of: 1)
         try network.settle()
         #expect(network.lostPings(from: 1, to: 0, for: 60) == [])
         #expect(network.lostPings(from: 1, to: 2, for: 60) == [])
-        #expect(world.openStreams == 0, "\(world.traceTail())")
+        #expect(world.network.openStreams == 0, "\(world.traceTail())")
     }
 
     @Test("A standby uplink carries traffic only while the main one is down", arguments: seeds)
     func standbyUplink(seed: UInt64) throws {
         let network = Network(seed: seed)
         let world = network.world
-        world.addStandbyUplink(to: 1, behind: .portRestricted)
+        world.network.addStandbyUplink(to: 1, behind: .portRestricted)
         try network.settle()
         // The first contact may have used the standby uplink, if the hub started late.
         world.run(until: world.now + .seconds(60))
         for far in [0, 2] {
-            let before = world.standbyBytes(of: 1)
+            let before = world.network.standbyBytes(of: 1)
             #expect(network.lostPings(from: 1, to: far, for: 60) == [])
-            #expect(world.standbyBytes(of: 1) == before, "\(world.traceTail())")
+            #expect(world.network.standbyBytes(of: 1) == before, "\(world.traceTail())")
 
-            world.setMainUplink(of: 1, isDown: true)
+            world.network.setMainUplink(of: 1, isDown: true)
             let lost = network.lostPings(from: 1, to: far, for: 300)
             #expect(lost.allSatisfy { $0 < 15 }, "to \(far) lost \(lost): \(world.traceTail())")
             #expect(network.peer(far, of: 1)?.endpoint?.usesStandbyUplink == true)
 
-            world.setMainUplink(of: 1, isDown: false)
+            world.network.setMainUplink(of: 1, isDown: false)
             #expect(network.lostPings(from: 1, to: far, for: 180).count <= 1)
         }
     }

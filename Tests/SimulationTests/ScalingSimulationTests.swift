@@ -42,7 +42,7 @@ import Testing
             try world.require("\(count) servers", within: 240) { world in
                 changed += world.serverIDs.symmetricDifference(servers)
                 servers = world.serverIDs
-                #expect(!world.lacksQuorum)
+                #expect(!world.hosts.lacksQuorum)
                 #expect(world.machinesOutOfService <= 1)
                 return world.hasScaled(to: count)
             }

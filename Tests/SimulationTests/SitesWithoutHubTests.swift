@@ -34,7 +34,7 @@ struct SitesWithoutHubTests {
         }
         configure(&options)
         let world = Simulation(options: options)
-        world.setUplinks(delay: .milliseconds(25), loss: 0.01)
+        world.network.setUplinks(delay: .milliseconds(25), loss: 0.01)
         return world
     }
 
@@ -58,14 +58,14 @@ struct SitesWithoutHubTests {
 
     private func problem(on index: Int, in world: Simulation) -> Diagnostic? {
         guard var status = world.status(of: index) else { return nil }
-        world.node(of: index)?.addFindings(to: &status)
+        world.node(of: index)?.findings.add(to: &status)
         return status.diagnostics.first { $0.has(.peerNotReached) }
     }
 
     private func dailyDHTBytes(of site: Int, in world: Simulation, hours: Int) -> Int {
-        let before = world.dhtBytes(ofSite: site)
+        let before = world.network.dhtBytes(ofSite: site)
         world.run(until: world.now + .seconds(3_600 * hours))
-        let bytes = (world.dhtBytes(ofSite: site) - before) * 24 / hours
+        let bytes = (world.network.dhtBytes(ofSite: site) - before) * 24 / hours
         print("measured: site \(site) uses \(bytes) bytes a day in the DHT")
         return bytes
     }
@@ -112,10 +112,10 @@ struct SitesWithoutHubTests {
         let world = simulate(
             [(.portRestricted, 1), (.portRestricted, 1), (.symmetric, 1), (.symmetric, 1)],
             seed: seed)
-        world.cutSites([(2, 1), (3, 0)])
+        world.network.cutSites([(2, 1), (3, 0)])
         start(1...3, in: world, after: 10)
         try requireMeeting([2, 3], [0, 1], in: world, within: 90)
-        world.cutSites([])
+        world.network.cutSites([])
         try requireMeeting([2], [3], in: world, within: 120)
     }
 
@@ -181,12 +181,12 @@ struct SitesWithoutHubTests {
         start(2...4, in: world, after: 30)
         try requireMeeting([2, 3, 4], [0, 1], in: world)
         world.run(until: world.now + .seconds(700))
-        world.offlineSites = [0, 2, 4]
+        world.network.offlineSites = [0, 2, 4]
         for index in 0...4 { world.crash(index, downTime: .seconds(60)) }
         for site in [0, 2, 4] {
             world.run(until: world.now + .seconds(100))
             world.rebootRouter(of: site, renumbering: true)
-            world.offlineSites.remove(site)
+            world.network.offlineSites.remove(site)
         }
         try requireMeeting([4, 2, 3], [0, 1], in: world)
     }

@@ -25,7 +25,7 @@ struct StartupProgressTests {
             let now = world.clock(of: index).boot
             guard let node = world.node(of: index), progress.nextPoll <= now else { continue }
             var status = node.status(at: now)
-            if progress.needsFindings(at: now) { node.addFindings(to: &status) }
+            if progress.needsFindings(at: now) { node.findings.add(to: &status) }
             told += progress.observe(status, at: now).map { Told(at: now, report: $0) }
         }
         return told
@@ -138,7 +138,7 @@ struct StartupProgressTests {
         ).simulation
         for (index, advice) in [(1, "cluster: etcd"), (2, "cluster rejoin")] {
             var status = try #require(world.status(of: index))
-            world.node(of: index)?.addFindings(to: &status)
+            world.node(of: index)?.findings.add(to: &status)
             #expect(
                 status.explanation.next.first?.contains(advice) == true, "\(status.explanation)")
         }
@@ -153,7 +153,7 @@ struct StartupProgressTests {
         for (seconds, level) in [(10, Diagnostic.Level.waiting), (180, .problem)] {
             world.run(until: world.now + .seconds(seconds))
             var status = try #require(world.status(of: 0))
-            world.node(of: 0)?.addFindings(to: &status)
+            world.node(of: 0)?.findings.add(to: &status)
             #expect(status.bootstrap?.level == level)
             #expect(
                 status.explanation.next.first?.contains(

@@ -14,7 +14,7 @@ private func world(_ seed: UInt64) -> Simulation {
     options.nats = [nil, nil, .portRestricted, .portRestricted, .symmetric]
     options.faults.delay = .milliseconds(10)...(.milliseconds(40))
     let world = Simulation(options: options)
-    world.dropUDP(of: [2, 4])
+    world.network.dropUDP(of: [2, 4])
     return world
 }
 
@@ -54,7 +54,7 @@ func machinesWithoutUDPConnectOverTCP(seed: UInt64) {
             timeToAnswer(world, from: near, to: far, within: 10) != nil,
             "\(near) to \(far): \(world.traceTail())")
     }
-    #expect(world.openStreams >= 2)
+    #expect(world.network.openStreams >= 2)
     #expect(endpoint(world, from: 2, to: 3)?.isRelayed == true)
     #expect(endpoint(world, from: 4, to: 2)?.isRelayed == true)
 
@@ -68,13 +68,13 @@ func machinesWithoutUDPConnectOverTCP(seed: UInt64) {
         #expect(isBack, "n\(relay) is back: \(world.traceTail())")
     }
 
-    world.dropUDP(of: [])
+    world.network.dropUDP(of: [])
     let isByUDP = world.run(until: world.now + .seconds(300)) { world in
         [2, 4].allSatisfy { near in
             [0, 1].allSatisfy { far in
                 endpoint(world, from: near, to: far).map { !$0.isRelayed } ?? false
             }
-        } && world.openStreams == 0
+        } && world.network.openStreams == 0
     }
     #expect(isByUDP, "\(world.traceTail())")
 }

@@ -80,7 +80,7 @@ struct VisitorTests {
         simulation.run(until: simulation.now + .seconds(400))
         let node = try #require(simulation.node(of: 1))
         var status = node.status(at: simulation.now)
-        node.addFindings(to: &status)
+        node.findings.add(to: &status)
         #expect(status.contact.findings.map(\.code) == ["no-peers"])
     }
 }

@@ -163,7 +163,7 @@ package struct MeshModel: Codable, Hashable, Sendable {
     package var name: String
     /// A unique ID of 32 hexadecimal digits.
     package var id: String
-    /// The DNS zone. 
+    /// The DNS zone.
     package var zone: String
 
     /// The name and an ID prefix, which distinguishes meshes with the same name.

@@ -163,7 +163,7 @@ extension NodeRuntime {
             status.diagnostics = state.diskProblems
         } else {
             let hasTraffic = options.interfaceName != nil || options.proxy.isWanted
-            node.addFindings(to: &status, hasTraffic: hasTraffic)
+            node.findings.add(to: &status, hasTraffic: hasTraffic)
         }
         return status
     }

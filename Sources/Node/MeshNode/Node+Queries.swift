@@ -77,4 +77,21 @@ extension Node {
     package func guestAccess(via member: NodeID?) -> GuestAccess? {
         guests.access(via: member, machines, records)
     }
+
+    package var findings: NodeFindings { NodeFindings(self) }
+    package var backups: BackupSource { BackupSource(self) }
+
+    package func appointmentReport(at now: BootInstant) -> AppointmentReport {
+        AppointmentSurvey(self).report(at: now)
+    }
+
+    package func uptime(at now: BootInstant) -> Duration { now - restricted.startedAt }
+
+    /// Whether more than one machine requests this hostname.
+    package func isHostnameShared(_ name: String) -> Bool {
+        let requested = members.values.compactMap(\.record?.hostname) + [settings.hostname]
+        return requested.count { $0.lowercased() == name.lowercased() } > 1
+    }
+
+    package var trustAlarms: [Diagnostic] { trust.alarms.map(\.diagnostic) }
 }

@@ -122,7 +122,7 @@ extension BootstrapElection {
         record.abandonment = proof
         (record.reset, record.appointment) = (nil, nil)
         record.awaitsSuccessor = false
-        heldOrders.removeAll { $0.id.generation <= generation }
+        orders.dropOrders(through: generation)
         proposal = nil
         proposalDue = nil
         hold = nil
@@ -133,7 +133,7 @@ extension BootstrapElection {
         if rules.requiresAbandonment { operatorWantsInit = false }
         voterSelection.forgetAll()
         observingSince = now
-        scheduleEarlyProbe(at: now)
+        probes.scheduleEarly(at: now)
     }
 
     private func contradiction(of statement: VoteStatement) -> String? {

@@ -98,7 +98,7 @@ extension BootstrapElection {
     func presentCandidates(at now: BootInstant) -> [VoterSelection.Candidate] {
         let recent = presence(at: now)
         return voterSelection.candidates.compactMap {
-            $1.heardAt >= recent && !isVoter($0) && isReachable($0) ? $1 : nil
+            $1.heardAt >= recent && !isVoter($0) && probes.isReachable($0) ? $1 : nil
         }
     }
 
@@ -132,12 +132,12 @@ extension BootstrapElection {
     func absentMachines(at now: BootInstant) -> Int {
         let recent = presence(at: now)
         func isAbsent(_ node: NodeID, _ heardAt: BootInstant) -> Bool {
-            (heardAt < recent || !isReachable(node)) && now - heardAt < timing.absence
+            (heardAt < recent || !probes.isReachable(node)) && now - heardAt < timing.absence
         }
         return voterSelection.candidates.count {
             isAbsent($0.key, $0.value.heardAt) && !isVoter($0.key)
         }
-            + reports.count { $0.value.status.votes && isAbsent($0.key, $0.value.at) }
+            + probes.reports.count { $0.value.status.votes && isAbsent($0.key, $0.value.at) }
     }
 
     /// Counts the voters and candidates that were seen recently, including this node.
@@ -169,7 +169,8 @@ extension BootstrapElection {
         let recent = presence(at: now)
         let others = record.voters.count { $0 != node }
         let silentVoters = record.voters.count {
-            $0 != node && (!isReachable($0) || reports[$0].map { $0.at < recent } ?? true)
+            $0 != node
+                && (!probes.isReachable($0) || probes.reports[$0].map { $0.at < recent } ?? true)
         }
         let candidates = presentCandidates(at: now)
         let heard = 1 + others - silentVoters + candidates.count
@@ -212,7 +213,7 @@ extension BootstrapElection {
         voterSelection.lacksCertificate = true
         if !record.voters.contains(node) { record.voters.append(node) }
         save(&context)
-        scheduleEarlyProbe(at: context.now)
+        probes.scheduleEarly(at: context.now)
     }
 
     /// Records the status of a node that is not known to be a voter.

@@ -1,36 +1,5 @@
 import MeshBase
 
-/// What a node would lose by following an order.
-package enum ClusterStake: Hashable, Sendable {
-    /// This machine is a server with the data of a certified cluster.
-    ///
-    /// - Parameter names: the IDs besides the bootstrap's by which the owner can list that data.
-    case data(generation: UInt32, names: [BootstrapID], hasQuorum: Bool)
-    /// An online server of this node's cluster has yet to follow an order or to object.
-    case awaitingServers
-    /// This machine is an agent, which stays with any of its servers that objects.
-    case agent
-    case none
-}
-
-/// An authentic reset or founder appointment that this node has not followed yet.
-struct HeldOrder: Hashable, Sendable {
-    enum Content: Hashable, Sendable {
-        case reset(BootstrapReset)
-        case appointment(Appointment)
-    }
-
-    let content: Content
-    let since: BootInstant
-
-    var id: BootstrapID {
-        switch content {
-        case .reset(let reset): BootstrapID(generation: reset.generation, founder: nil)
-        case .appointment(let order): BootstrapID(generation: order.generation, founder: order.node)
-        }
-    }
-}
-
 /// Keeps an order from replacing data that its signer did not list.
 ///
 /// 1. A node holds each order for a later generation, and requests its ``ClusterStake``.
@@ -38,13 +7,14 @@ struct HeldOrder: Hashable, Sendable {
 ///    the order on that server. Otherwise it publishes an ``Objection``.
 /// 3. Any other node follows its servers, or the order if they are all offline.
 extension BootstrapElection {
-    /// More unresolved orders than an operator would leave behind. The lowest is dropped.
-    static let heldOrderLimit: Int = 8
     /// An order can overtake its supersession, which then ends the objection.
     private static let alarmDelay: Duration = .seconds(5)
 
     static let contestText: String =
         "split brain: the cluster has two histories, and no command has chosen one"
+
+    package var supersession: Supersession? { orders.supersession }
+    package var stake: ClusterStake? { orders.stake }
 
     /// This node's cluster, or the bootstrap that it follows.
     package var bootstrapID: BootstrapID {
@@ -58,10 +28,10 @@ extension BootstrapElection {
 
     /// The orders that this node has not followed: those that it holds, and second orders for its
     /// own generation.
-    package var unfollowedOrders: [BootstrapID] { heldOrders.map(\.id) + rivalOrders }
+    package var unfollowedOrders: [BootstrapID] { orders.held.map(\.id) + orders.rivals }
 
     /// Whether the caller must pass in every change of ``stake``.
-    package var hasHeldOrders: Bool { !heldOrders.isEmpty }
+    package var hasHeldOrders: Bool { !orders.held.isEmpty }
 
     /// Whether two certificates or two orders for one generation conflict.
     package var hasContradiction: Bool { record.hasContradiction }
@@ -69,7 +39,7 @@ extension BootstrapElection {
     /// Handles an authentic order that begins this generation or a later one.
     mutating func receive(_ order: HeldOrder, _ context: inout BootstrapContext) {
         let id = order.id
-        guard supersession?.discards(id) != true, !heldOrders.contains(where: { $0.id == id })
+        guard orders.isNew(id)
         else { return context.act(.dropped(.stale)) }
         if id.generation == record.generation {
             guard record.awaitsSuccessor else { return noteRival(id, &context) }
@@ -77,71 +47,37 @@ extension BootstrapElection {
             return follow(order, &context)
         }
         guard configuration.holdsOrders else { return follow(order, &context) }
-        heldOrders.append(order)
-        heldOrders.sort { $0.id.generation > $1.id.generation }
-        heldOrders = Array(heldOrders.prefix(Self.heldOrderLimit))
-        stake = nil
+        orders.hold(order)
     }
 
     /// The owner can sign two orders for one generation, in two parts of the mesh.
     private mutating func noteRival(_ id: BootstrapID, _ context: inout BootstrapContext) {
-        if !rivalOrders.contains(id), rivalOrders.count < Self.heldOrderLimit {
-            rivalOrders.append(id)
-        }
+        orders.noteRival(id)
         noteContradiction("two orders begin generation \(id.generation)", &context)
     }
 
     /// Follows the highest order that nothing opposes, and objects to the others if necessary.
     mutating func reviewOrders(_ context: inout BootstrapContext) {
-        guard let stake, !heldOrders.isEmpty else { return }
-        if let order = heldOrders.first(where: { mayFollow($0.id, stake) }) {
+        guard stake != nil, hasHeldOrders else { return }
+        if let order = orders.unopposed(on: node, of: bootstrapID) {
             return follow(order, &context)
         }
-        guard case .data(_, _, let hasQuorum) = stake else { return publish(nil, &context) }
-        // The ledger returns the orders one by one after a restart.
-        let earlier = objections[node].flatMap { $0.cluster == bootstrapID ? $0 : nil }
-        let known = earlier?.orders ?? []
-        let orders = known + heldOrders.map(\.id).filter { !known.contains($0) }
-        publish(
-            Objection(
-                cluster: bootstrapID, orders: orders,
-                hadQuorum: hasQuorum || earlier?.hadQuorum == true), &context)
-    }
-
-    private func mayFollow(_ order: BootstrapID, _ stake: ClusterStake) -> Bool {
-        func isListed(_ id: BootstrapID) -> Bool {
-            supersession?.allows(order, toReplace: id) == true
-        }
-        if isListed(bootstrapID) { return true }
-        let opposing = objectors(to: order).filter { $0.key != node }.values
-        return switch stake {
-        // A node that has lost its record returns to the generation of its data.
-        case .data(let generation, let names, _):
-            order.generation <= generation || names.contains(where: isListed)
-        case .awaitingServers: false
-        case .agent: opposing.isEmpty
-        case .none: !opposing.contains(where: \.hadQuorum)
-        }
+        publish(orders.objection(of: node, in: bootstrapID), &context)
     }
 
     /// Follows the highest held order, at the request of an operator on this machine.
     mutating func followHeldOrder(_ context: inout BootstrapContext) {
-        if let order = heldOrders.first { follow(order, &context) }
+        if let order = orders.held.first { follow(order, &context) }
     }
 
     /// Removes the orders that the owner has voided, also from this server's objection.
     mutating func dropVoidOrders(of statement: Supersession, _ context: inout BootstrapContext) {
-        heldOrders.removeAll { statement.discards($0.id) }
-        rivalOrders.removeAll(where: statement.discards)
-        guard let own = objections[node] else { return }
-        let orders = own.orders.filter { !statement.discards($0) }
-        let rest = Objection(cluster: own.cluster, orders: orders, hadQuorum: own.hadQuorum)
-        publish(orders.isEmpty ? nil : rest, &context)
+        publish(orders.dropVoidOrders(of: statement, on: node), &context)
     }
 
     private mutating func publish(_ objection: Objection?, _ context: inout BootstrapContext) {
-        guard objections[node] != objection else { return }
-        objections[node] = objection
+        guard orders.objections[node] != objection else { return }
+        orders.objections[node] = objection
         context.act(.objection(objection))
     }
 
@@ -173,8 +109,7 @@ extension BootstrapElection {
         store(&record)
         // An order is the operator intervention that a contradiction requires.
         record.hasContradiction = false
-        rivalOrders = []
-        stake = nil
+        orders.noteOrderFollowed()
         tally.removeAll(before: record.generation)
         save(&context)
         publish(nil, &context)
@@ -182,23 +117,10 @@ extension BootstrapElection {
 
     // MARK: - The alarm
 
-    /// The objections to `order` that the owner has not resolved.
-    private func objectors(to order: BootstrapID) -> [NodeID: Objection] {
-        objections.filter { _, objection in
-            let cluster = objection.cluster
-            return objection.orders.contains(order) && cluster.generation < order.generation
-                && supersession?.discards(cluster) != true
-                && supersession?.allows(order, toReplace: cluster) != true
-        }
-    }
-
     /// The servers that object to the order that this node follows or to one that it holds, with
     /// their clusters.
     package var objectingServers: [NodeID: BootstrapID] {
-        guard !objections.isEmpty else { return [:] }
-        return ([bootstrapID] + heldOrders.map(\.id)).reduce(into: [:]) { servers, order in
-            servers.merge(objectors(to: order).mapValues(\.cluster)) { first, _ in first }
-        }
+        orders.objectingServers(following: bootstrapID)
     }
 
     /// Whether ``isSplit`` has applied for long enough to need an operator.

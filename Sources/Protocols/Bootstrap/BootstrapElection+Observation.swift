@@ -1,11 +1,5 @@
 import MeshBase
 
-/// A voter's last status, and when it arrived.
-struct PeerReport: Hashable, Sendable {
-    var status: PeerStatus
-    var at: BootInstant
-}
-
 extension BootstrapElection {
     /// Registers a voter whose certificate was verified. Votes from unregistered nodes do not
     /// count.
@@ -24,7 +18,7 @@ extension BootstrapElection {
             abortEverything(reason: problem, &context)
             context.act(.alarm(.tooManyVoters, problem))
         }
-        scheduleEarlyProbe(at: context.now)
+        probes.scheduleEarly(at: context.now)
         advance(&context)
     }
 
@@ -33,11 +27,7 @@ extension BootstrapElection {
 
     /// Sets the reachable peers. Messages are sent only to them.
     package mutating func setReachable(_ nodes: [NodeID]) {
-        let sorted = Set(nodes).subtracting([node]).sorted()
-        guard sorted != reachable else { return }
-        let isNew = sorted.contains { !isReachable($0) }
-        reachable = sorted
-        if isNew { scheduleEarlyProbe(at: latest) }
+        probes.setReachable(Set(nodes).subtracting([node]), at: latest)
     }
 
     /// Reachable voters, ascending.
@@ -53,24 +43,16 @@ extension BootstrapElection {
         return status
     }
 
-    /// Keeps reachability changes from causing a flood of probes.
-    private static let probeSpacing = Duration.milliseconds(200)
-
-    mutating func scheduleEarlyProbe(at now: BootInstant) {
-        let earliest = lastProbe.map { $0 + Self.probeSpacing } ?? now
-        nextProbe = min(nextProbe, max(earliest, now))
-    }
-
     mutating func probeIfDue(_ context: inout BootstrapContext) {
         let now = context.now
-        guard now >= nextProbe, !reachable.isEmpty else { return }
+        guard let due = probes.deadline, due <= now else { return }
         let isBusy = record.claim.certificate == nil || isOwner
         let isIdle = configuration.isBystander && record.claim.certificate == nil
         let interval =
             isBusy && !isPastDiscovery(at: now)
             ? timing.probeInterval : isIdle ? timing.idleProbeInterval : timing.slowProbeInterval
-        nextProbe = now + interval * Double.random(in: 0.9...1.1, using: &context.random)
-        lastProbe = now
+        let jitter = Double.random(in: 0.9...1.1, using: &context.random)
+        probes.beginRound(at: now, nextAfter: interval * jitter)
         var status = ownStatus
         for peer in probeTargets() { send(.probe(status), to: peer, &context) }
         status.needsVote = true
@@ -87,12 +69,7 @@ extension BootstrapElection {
     private mutating func probeTargets() -> [NodeID] {
         let others = reachable.filter { !isVoter($0) }
         let share = isCandidate ? Self.candidateProbes : 4
-        var chosen: [NodeID] = []
-        for offset in 0..<min(others.count, share) {
-            chosen.append(others[(probeCursor + offset) % others.count])
-        }
-        probeCursor = others.isEmpty ? 0 : (probeCursor + chosen.count) % others.count
-        return reachableVoters + chosen
+        return reachableVoters + probes.takeTurn(among: others, share: share)
     }
 
     /// A typical bootstrap has fewer machines than this, so each probe round covers all of them.
@@ -104,7 +81,7 @@ extension BootstrapElection {
     ) {
         let now = context.now
         if isVoter(peer) {
-            reports[peer] = PeerReport(status: status, at: now)
+            probes.reports[peer] = PeerReport(status: status, at: now)
         } else {
             noteCandidate(peer, status, at: now)
         }
@@ -120,7 +97,7 @@ extension BootstrapElection {
                 to: peer, generation: generation, knowsClaim: status.knowsClaim,
                 knowsOutcome: status.knowsOutcome, &context)
         }
-        if isBehind(generation: generation, status: status) { scheduleEarlyProbe(at: now) }
+        if isBehind(generation: generation, status: status) { probes.scheduleEarly(at: now) }
     }
 
     private func isBehind(generation: UInt32, status: PeerStatus) -> Bool {
@@ -135,12 +112,12 @@ extension BootstrapElection {
 
     /// Fresh reports of voters, ascending by node.
     func freshReports(at now: BootInstant) -> [(node: NodeID, status: PeerStatus)] {
-        reports.compactMap { isFresh($0.value, at: now) ? ($0.key, $0.value.status) : nil }
+        probes.reports.compactMap { isFresh($0.value, at: now) ? ($0.key, $0.value.status) : nil }
             .sorted { $0.node < $1.node }
     }
 
     /// Counts the responsive voters, including this node.
     func answering(at now: BootInstant) -> Int {
-        reports.values.count { isFresh($0, at: now) } + (canVote ? 1 : 0)
+        probes.reports.values.count { isFresh($0, at: now) } + (canVote ? 1 : 0)
     }
 }

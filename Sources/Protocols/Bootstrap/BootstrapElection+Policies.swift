@@ -116,7 +116,7 @@ extension BootstrapElection {
 
     private mutating func adopt(_ other: BootstrapPolicy) {
         (policy, record.policyHash) = (other, other.hash)
-        (tally, reports, rivalSeenAt) = (VoteTally(), [:], [:])
+        (tally, probes.reports, rivalSeenAt) = (VoteTally(), [:], [:])
     }
 }
 

@@ -110,7 +110,7 @@ extension BootstrapElection {
         let lacksClaim = register == .outcome && record.claim.certificate == nil
         if generation > record.generation || lacksClaim {
             context.act(.dropped(.ahead))
-            scheduleEarlyProbe(at: context.now)
+            probes.scheduleEarly(at: context.now)
             return false
         }
         guard canVote else {

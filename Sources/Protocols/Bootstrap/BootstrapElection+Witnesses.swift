@@ -20,7 +20,7 @@ extension BootstrapElection {
             1 + freshReports(at: now).count { $0.status.mustServe }
             + presentCandidates(at: now).count { $0.status.mustServe }
         guard founders >= policy.serverQuorum else { return [] }
-        return voterSelection.witnesses.filter { isReachable($0) && !isVoter($0) }
+        return voterSelection.witnesses.filter { probes.isReachable($0) && !isVoter($0) }
             .map { (rendezvousWeight(of: $0), $0) }.sorted(by: <).map(\.1)
     }
 

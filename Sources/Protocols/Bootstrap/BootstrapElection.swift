@@ -31,16 +31,7 @@ package struct BootstrapElection: Sendable {
 
     // Observation
     var observingSince: BootInstant
-    /// The reachable peers, sorted.
-    package internal(set) var reachable: [NodeID] = [] {
-        didSet { reachableSet = Set(reachable) }
-    }
-    private var reachableSet: Set<NodeID> = []
-    var reports: [NodeID: PeerReport] = [:]
-    var lastProbe: BootInstant?
-    var nextProbe: BootInstant
-    /// Where the next round of probes to non-voters begins.
-    var probeCursor = 0
+    var probes: StatusProbes
     /// Voters seen after the too-many-voters alarm. Used only to verify signatures.
     var excessVoters: Set<NodeID> = []
     /// When each voter or possible founder with another policy last sent a message.
@@ -54,17 +45,7 @@ package struct BootstrapElection: Sendable {
     /// The newest appointments of these duties, which are also reloaded from the ledger.
     package internal(set) var leaseAppointment: Appointment?
     package internal(set) var endorsement: Appointment?
-    package internal(set) var supersession: Supersession?
-
-    // Orders that this node has not followed; see BootstrapElection+HeldOrders. The ledger restores them.
-    /// Highest generation first.
-    var heldOrders: [HeldOrder] = []
-    /// The second orders for this generation.
-    var rivalOrders: [BootstrapID] = []
-    /// One for each member at most.
-    var objections: [NodeID: Objection] = [:]
-    /// `nil` until the caller has passed it in for the orders that are held now.
-    package internal(set) var stake: ClusterStake?
+    var orders: HeldOrders = HeldOrders()
     /// See ``BootstrapInput/split(_:)``.
     package internal(set) var isSplit: Bool = false
     var contest: (alarmAt: BootInstant, isAlarmRaised: Bool)?
@@ -142,7 +123,7 @@ package struct BootstrapElection: Sendable {
         }
         latest = now
         observingSince = now
-        nextProbe = now
+        probes = StatusProbes(at: now)
         grantedUntil = now
         ownerLastSeenAt = now
         startBarrier =
@@ -220,7 +201,7 @@ package struct BootstrapElection: Sendable {
         if record.hasContradiction {
             return "split brain: two groups of machines bootstrapped a cluster each"
         }
-        if isContested, !heldOrders.isEmpty { return Self.contestText }
+        if isContested, !orders.held.isEmpty { return Self.contestText }
         if record.awaitsSuccessor {
             return
                 "an operator chose to keep another cluster; waiting for its bootstrap certificate"
@@ -272,7 +253,8 @@ package struct BootstrapElection: Sendable {
         record.startedGeneration != 0 && record.startedGeneration < record.generation
     }
 
-    func isReachable(_ node: NodeID) -> Bool { reachableSet.contains(node) }
+    /// The reachable peers, sorted.
+    package var reachable: [NodeID] { probes.reachable }
 
     func isVoter(_ node: NodeID) -> Bool {
         record.appointment.map { $0.node == node }
@@ -285,7 +267,7 @@ package struct BootstrapElection: Sendable {
         if !hasSaved || (hasDataToFence && !fenceRequested) { return latest }
         if isReady { return reviewDeadline }
         var next = earlier(rules.obeysDeadline ? start?.deadline : nil, reviewDeadline)
-        if !reachable.isEmpty { next = earlier(next, nextProbe) }
+        next = earlier(next, probes.deadline)
         next = earlier(next, hold.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposal.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposalDue)

@@ -52,10 +52,10 @@ extension BootstrapElection {
             certificateFound(bytes, &context)
         case .order(let order): orderFound(order, &context)
         case .objection(let objection, let server):
-            objections[server] = objection
+            orders.objections[server] = objection
             timeout(&context)
         case .stake(let current):
-            stake = current
+            orders.stake = current
             timeout(&context)
         case .split(let current):
             isSplit = current

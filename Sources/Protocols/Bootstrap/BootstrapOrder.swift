@@ -82,7 +82,7 @@ extension BootstrapElection {
         if let problem = problem(with: order) { throw BootstrapCommandError(problem) }
         orderFound(order, &context)
         // Other nodes learn of an order only from a node that follows it.
-        guard let held = heldOrders.first(where: { $0.id == order.begunBootstrap }) else { return }
+        guard let held = orders.held.first(where: { $0.id == order.begunBootstrap }) else { return }
         follow(held, &context)
         advance(&context)
     }
@@ -108,7 +108,7 @@ extension BootstrapElection {
         case .appointment(let order):
             return order.duty.isFounder ? ifStarted(order.generation) : nil
         case .choice(let choice):
-            guard rivalOrders.isEmpty, record.appointment == nil else {
+            guard orders.rivals.isEmpty, record.appointment == nil else {
                 return "a choice cannot end a generation that has an appointed founder"
             }
             return choice.generation == record.generation

@@ -17,7 +17,7 @@ package struct Objection: Hashable, Sendable {
     package init(cluster: BootstrapID, orders: [BootstrapID], hadQuorum: Bool) {
         self.hadQuorum = hadQuorum
         self.cluster = cluster
-        self.orders = Array(orders.suffix(BootstrapElection.heldOrderLimit))
+        self.orders = Array(orders.suffix(HeldOrders.limit))
     }
 
     package var encoded: [UInt8] {
@@ -33,7 +33,7 @@ package struct Objection: Hashable, Sendable {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == 1 else { throw .field("layout version") }
         cluster = try BootstrapID(from: &reader)
-        orders = try reader.readBootstrapIDs(limit: BootstrapElection.heldOrderLimit)
+        orders = try reader.readBootstrapIDs(limit: HeldOrders.limit)
         hadQuorum = (try? reader.readByte()) != 0
     }
 }

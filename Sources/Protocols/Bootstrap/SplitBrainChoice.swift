@@ -88,7 +88,7 @@ extension BootstrapElection {
             record.claim.certificate = nil
             record.outcome.certificate = nil
             observingSince = context.now
-            scheduleEarlyProbe(at: context.now)
+            probes.scheduleEarly(at: context.now)
         }
         tally = VoteTally()
         save(&context)

@@ -95,7 +95,7 @@ extension BootstrapElection {
     {
         guard statement.outranks(supersession) else { return context.act(.dropped(.stale)) }
         guard isSignedByAdminKey(statement) else { return context.act(.dropped(.badVote)) }
-        supersession = statement
+        orders.supersession = statement
         dropVoidOrders(of: statement, &context)
         if statement.kind == .choice {
             let awaitsOther =

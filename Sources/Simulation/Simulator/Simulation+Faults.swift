@@ -8,8 +8,8 @@ extension Simulation {
     /// Ends all faults and starts every machine. From here on, the simulation must converge.
     package func heal() {
         faultsAreOver = true
-        partition = []
-        separated = []
+        network.partition = []
+        network.separated = []
         datastores.cutOff = nil
         tell("all faults end")
         for machine in machines {
@@ -20,14 +20,14 @@ extension Simulation {
 
     /// Partitions the machines in `side` from all others until ``heal()`` or ``rejoin()``.
     package func split(_ side: Set<Int>) {
-        partition = side
+        network.partition = side
         tell("network partition isolates \(side.sorted())")
     }
 
     /// Blocks traffic among these machines until ``heal()`` or ``rejoin()``. They still reach all
     /// others.
     package func separate(_ machines: Set<Int>) {
-        separated = machines
+        network.separated = machines
         tell("all traffic is blocked between \(machines.sorted())")
     }
 
@@ -66,8 +66,8 @@ extension Simulation {
 
     /// Ends a partition.
     package func rejoin() {
-        partition = []
-        separated = []
+        network.partition = []
+        network.separated = []
         tell("network partition ends")
     }
 
@@ -177,7 +177,7 @@ extension Simulation {
         guard machine.isUp else { return }
         tell("\(machine.name) stops")
         noteClaim(of: machine)
-        endStreams(of: machine)
+        network.endStreams(of: machine)
         machine.stop()
     }
 
@@ -242,10 +242,10 @@ extension Simulation {
     }
 
     private func splitTemporarily(_ side: Set<Int>) {
-        partition = side
-        tell("network split: \(partition.sorted()) from the others")
+        network.partition = side
+        tell("network split: \(network.partition.sorted()) from the others")
         after(random.duration(in: options.faults.partitionLength)) {
-            $0.partition = []
+            $0.network.partition = []
             $0.tell("network partition ends")
         }
         after(mean: options.faults.partitionInterval) { $0.randomPartition() }

@@ -101,7 +101,7 @@ extension Simulation {
         else { return step(machine, .sessionWanted(peer.key)) }
         let bytes =
             peer.channel == 0 ? datagram : RelayFrame.encapsulate(datagram, channel: peer.channel)
-        transmit(bytes, from: machine, to: endpoint)
+        network.transmit(bytes, from: machine, to: endpoint)
     }
 
     /// Pings twice per second, until the first machine of every pair has had a reply from the second.

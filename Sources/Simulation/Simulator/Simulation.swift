@@ -19,26 +19,16 @@ package final class Simulation {
     package private(set) var steps = 0
     var random: SeededGenerator
     var machines: [SimulatedMachine] = []
-    var dhtNodes: [SimulatedDHTNode] = []
     var datastores = SimulatedDatastores()
+    package private(set) lazy var network: SimulatedNetwork = SimulatedNetwork(in: self)
+    package private(set) lazy var hosts: DatastoreSimulator = DatastoreSimulator(in: self)
+    private(set) lazy var safety: SafetyChecker = SafetyChecker(in: self)
     /// The invariant violations, without duplicates.
     package internal(set) var violations: [String] = []
-    /// The machines on one side of the current partition.
-    var partition: Set<Int> = []
-    /// Machines that cannot reach each other, but can reach all others.
-    var separated: Set<Int> = []
-    /// The directions between sites in which all packets are lost.
-    var cuts: Set<SiteLink> = []
-    /// The sites whose uplinks are down.
-    package var offlineSites: Set<Int> = []
-    /// By site. Traffic between two sites passes the uplinks of both.
-    var uplinks: [Int: SimulatedUplink] = [:]
     /// When each echo flow last received a reply.
     var echoReplies: [UInt32: BootInstant] = [:]
     /// The machines that have replied to each echo flow.
     var echoResponders: [UInt32: Set<Int>] = [:]
-    /// The machines whose networks block UDP.
-    var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.
     package var machinesWithBrokenGSO: Set<Int> = []
     /// The machines that ignore the admin log.
@@ -48,8 +38,6 @@ package final class Simulation {
     var callResults: [UInt64: Result<[UInt8], CallFailure>] = [:]
     /// How many servers a cluster may have above its target, as during `cluster move`.
     package var extraServers: Int = 0
-    /// The sender and receiver pairs whose first handshake initiation has been dropped.
-    var initiationsLost: Set<[Int]> = []
     /// The identities that were lost with their disks.
     var lostIdentities: Set<NodeID> = []
     /// Whether a machine that held or requested the bootstrap claim has lost its disk.
@@ -63,8 +51,6 @@ package final class Simulation {
     private var recorded: [(machine: Int, bytes: [UInt8], source: SocketAddress)] = []
     /// Called with every input before the node receives it.
     package var observer: ((_ machine: Int, NodeInput) -> Void)?
-    /// Called when a maintenance task has taken effect, before the node receives its result.
-    package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
     private var queue = EventQueue<(Simulation) -> Void>()
 
     private var traceFingerprint = Fingerprint()
@@ -126,11 +112,24 @@ package final class Simulation {
             after(options.startDelays[index] ?? delay) { $0.start(machine) }
         }
         scheduleFaults()
-        if options.usesPublicDHT { startPublicDHT() }
+        if options.usesPublicDHT { network.startPublicDHT() }
     }
 
     /// A hash of all events. It is equal for equal seeds.
     package var traceHash: UInt64 { traceFingerprint.value }
+
+    /// The invariant violations so far.
+    package var safetyViolations: [String] {
+        safety.checkEverything()
+        return violations
+    }
+
+    /// Records a violation once, and adds it to the trace.
+    func report(_ violation: String) {
+        guard !violations.contains(violation) else { return }
+        violations.append(violation)
+        tell("VIOLATION: \(violation)")
+    }
 
     // MARK: - Running
 
@@ -156,7 +155,7 @@ package final class Simulation {
             countStep()
             if now >= nextCheck {
                 nextCheck = now + Self.checkInterval
-                checkEverything()
+                safety.checkEverything()
                 if isDone(self) { return true }
             }
         }
@@ -196,7 +195,7 @@ package final class Simulation {
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
         step(machine, .interfaces(machine.networks))
-        if let router = dhtNodes.first { step(machine, .dhtBootstrap([router.address])) }
+        if let router = network.dhtNodes.first { step(machine, .dhtBootstrap([router.address])) }
         if let peers = machine.peers {
             step(machine, .candidates(peers))
         } else if options.usesDHT {
@@ -272,23 +271,23 @@ package final class Simulation {
             switch action {
             // The virtual network never fragments.
             case .send(let bytes, let target), .sendUnfragmented(let bytes, let target):
-                transmit(bytes, from: machine, to: target)
+                network.transmit(bytes, from: machine, to: target)
             case .sendSegmented(let datagrams, let target):
                 guard !machinesWithBrokenGSO.contains(machine.index) else { break }
-                for bytes in datagrams { transmit(bytes, from: machine, to: target) }
+                for bytes in datagrams { network.transmit(bytes, from: machine, to: target) }
             case .sendWithTTL(let bytes, let target, _):
-                transmit(bytes, from: machine, to: target, arrives: false)
+                network.transmit(bytes, from: machine, to: target, arrives: false)
             case .sendMulticast(let bytes, let target):
-                transmitMulticast(bytes, from: machine, to: target)
+                network.transmitMulticast(bytes, from: machine, to: target)
             case .persist(let record):
                 machine.disk.write(record, of: machine.node)
                 if case .leases = record, machine.disk.isFailing, !machine.hasStoppedVoting {
                     hasLostVote = true
                 }
             case .host(let command):
-                order(command, on: machine)
+                hosts.order(command, on: machine)
             case .maintenance(let output):
-                execute(output, of: machine)
+                hosts.execute(output, of: machine)
             case .log(let level, let text):
                 if level != .debug || options.tracesPaths { tell("\(machine.name): \(text)") }
             case .pong(let id, _):
@@ -298,7 +297,7 @@ package final class Simulation {
                 forwardingChanged = true
                 if change == .all { machine.fullSnapshots += 1 }
             case .socket(let command):
-                execute(command, of: machine)
+                network.execute(command, of: machine)
             case .record(let lines):
                 machine.bootstrapLogs[machine.bootstrapLogs.count - 1] += lines
             case .addressesChanged, .namesChanged, .gateway, .resolvePeers:

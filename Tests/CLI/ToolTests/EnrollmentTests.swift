@@ -69,7 +69,7 @@ import YAML
     @Test("A guest's configuration uses the given host with the node's port")
     func guestConfiguration() throws {
         let json = """
-            {"guest": {"name": "phone", "ipv4": "10.1.0.9", "ipv6": "fd00::9", "publicKey": "G", "addedBy": "a"},
+            {"guest": {"name": "phone", "ipv4": "10.1.0.9", "ipv6": "fd00::9", "publicKey": "G", "addedBy": "a", "allowExit": false},
              "member": "alpha", "publicKey": "M", "endpoints": ["192.0.2.1:7777"], "isLocal": true,
              "networks": ["10.1.0.0/16"], "nameServers": [], "zone": "mesh.internal", "unreached": []}
             """

@@ -46,7 +46,7 @@ struct Machine {
     /// Reads the state that the API exposes.
     func report() {
         _ = (node.status(at: now.boot), node.guestStatus(at: now.boot))
-        _ = (node.warnings, node.roster(at: now.boot).findings)
+        _ = (node.findings.warnings, node.roster(at: now.boot).findings)
     }
 
     /// Checks that the stored votes decode. A node that cannot read them after a restart never

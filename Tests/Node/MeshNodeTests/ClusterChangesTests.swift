@@ -71,7 +71,7 @@ struct ClusterChangesTests {
         let world = Simulation(
             options: SimulationOptions(
                 seed: 11, machines: 4, policy: BootstrapPolicy(voterLimit: 3)))
-        world.requireDatastoreQuorum()
+        world.hosts.requireDatastoreQuorum()
         var observers = [ClusterChanges](repeating: ClusterChanges(), count: 4)
         for log in messages(&observers, in: world, seconds: 120) {
             #expect(log.allSatisfy { $0.hasPrefix("notice: ") }, "\(log)")

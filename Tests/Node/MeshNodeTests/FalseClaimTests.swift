@@ -248,7 +248,7 @@ struct FalseClaimTests {
         let full = try #require(world.node(of: 0))
         #expect(full.records.nameRecords.count { $0.isServed && !$0.name.hasPrefix("x") } == 2 * 64)
         #expect(full.records.nameRecords.count { $0.name.hasPrefix("x") } == 55 * 64)
-        #expect(full.warnings.contains { $0.contains("and of 4 more are not served") })
+        #expect(full.findings.warnings.contains { $0.contains("and of 4 more are not served") })
 
         let served = Set(full.records.nameRecords.map(\.author))
         for index in liars.indices where served.contains(liars[index].node) {
@@ -258,7 +258,7 @@ struct FalseClaimTests {
         world.run(until: world.now + .seconds(5))
         let relieved = try #require(world.node(of: 0))
         #expect(relieved.records.nameRecords.count { $0.isServed } == (2 + 5) * 64 + 55)
-        #expect(!relieved.warnings.contains { $0.contains("not served") })
+        #expect(!relieved.findings.warnings.contains { $0.contains("not served") })
     }
 
     /// Makes machine 1 give up its IPv4 address and choose one again.
@@ -287,7 +287,8 @@ struct FalseClaimTests {
         try renewAddress(in: world)
         let node = try #require(world.node(of: 1))
         #expect(node.ipv4 == nil)
-        #expect(node.warnings.contains { $0.contains("is full") }, "\(node.warnings)")
+        #expect(
+            node.findings.warnings.contains { $0.contains("is full") }, "\(node.findings.warnings)")
         try withdraw(try #require(claimants[former]), in: world)
         #expect(Set([0, 1].compactMap { world.node(of: $0)?.ipv4 }).count == 2)
     }
@@ -377,7 +378,7 @@ struct FalseClaimTests {
                     members[newcomer]?.record?.ipv4 == address && members[newcomer]?.ipv4 == nil)
             }
             for claimant in [1, 3] {
-                let warnings = try #require(world.node(of: claimant)).warnings
+                let warnings = try #require(world.node(of: claimant)).findings.warnings
                 #expect(warnings.contains { $0.contains("\(address)") }, "\(warnings)")
             }
         }

@@ -108,9 +108,9 @@ struct DeploymentRegressionTests {
             through: .events
         ).simulation
         world.run(until: world.now + .seconds(20))
-        try #require(world.openStreams == 0)
-        world.dropUDP(of: [0])
-        #expect(world.run(until: world.now + .seconds(40)) { $0.openStreams > 0 })
+        try #require(world.network.openStreams == 0)
+        world.network.dropUDP(of: [0])
+        #expect(world.run(until: world.now + .seconds(40)) { $0.network.openStreams > 0 })
     }
 
     @Test("Two new machines that restart with the same address still resolve the conflict")

@@ -148,7 +148,7 @@ struct RemedyTests {
         world.changeSettings(of: 3) { $0.fixedIPv4 = taken }
         world.crash(3, downTime: .seconds(1))
         world.run(until: world.now + .seconds(30))
-        let warning = try #require(world.node(of: 3)?.warnings.first)
+        let warning = try #require(world.node(of: 3)?.findings.warnings.first)
         #expect(warning.contains("n0 has that address") && !warning.contains("rejoin"))
 
         try world.perform(on: 3) { try $0.rejoinCluster() }
@@ -192,7 +192,8 @@ struct RemedyTests {
 
         let advised = try #require(
             [3, 4].first {
-                world.node(of: $0)?.warnings.contains { $0.contains("cluster rejoin") } == true
+                world.node(of: $0)?.findings.warnings.contains { $0.contains("cluster rejoin") }
+                    == true
             })
         try rejoin(advised)
         #expect(world.node(of: 3)?.ipv4 != world.node(of: 4)?.ipv4)

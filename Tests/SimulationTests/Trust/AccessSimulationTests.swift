@@ -65,7 +65,7 @@ import Testing
         let mesh = try AdministeredMesh(seed: 2, machines: 2)
         try mesh.submit(on: 0) { try $0.setPolicy([255, 1, 2]) }
         #expect(try mesh.node(0).packetFilter()?.evaluator.policy == ResolvedPolicy())
-        #expect(try mesh.node(0).warnings.contains { $0.contains("denies all traffic") })
+        #expect(try mesh.node(0).findings.warnings.contains { $0.contains("denies all traffic") })
     }
 
     @Test(

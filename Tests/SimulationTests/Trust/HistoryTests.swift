@@ -32,7 +32,7 @@ struct HistoryTests {
 
     private func finding(_ code: FindingCode, in mesh: InvitedMesh) throws -> Diagnostic? {
         var status = try #require(mesh.world.status(of: 0))
-        try mesh.node(0).addFindings(to: &status)
+        try mesh.node(0).findings.add(to: &status)
         return status.diagnostics.first { $0.has(code) }
     }
 

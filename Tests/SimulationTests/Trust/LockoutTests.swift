@@ -172,7 +172,7 @@ struct LockoutTests {
 
     private func findings(_ mesh: AdministeredMesh, on index: Int) throws -> [Diagnostic] {
         var status = try #require(mesh.world.status(of: index))
-        try mesh.node(index).addFindings(to: &status)
+        try mesh.node(index).findings.add(to: &status)
         return status.diagnostics
     }
 

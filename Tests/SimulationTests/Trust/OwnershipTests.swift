@@ -117,7 +117,7 @@ struct OwnershipTests {
         let mesh = try AdministeredMesh(seed: 18, machines: 1, spare: 1)
         let owner = mesh.newKey()
         func advice(on index: Int) throws -> String? {
-            try mesh.node(index).problems.first { $0.code == "owner-conflict" }?.remedy
+            try mesh.node(index).findings.problems.first { $0.code == "owner-conflict" }?.remedy
                 .instructions.first
         }
         func configure(_ index: Int) {

@@ -21,7 +21,8 @@ extension ClusterCommand {
                 GetKubectlCredential())
             let result = ExecCredential.object(
                 certificate: credential.certificate, key: credential.key,
-                renewal: Int(clamping: SystemClock.wallNanoseconds() / 1_000_000_000) + credential.renewInSeconds)
+                renewal: Int(clamping: SystemClock.wallNanoseconds() / 1_000_000_000)
+                    + credential.renewInSeconds)
             print(result.text)
         }
 

@@ -12,7 +12,7 @@ import NetAddress
 /// 2. The server publishes, with its member list, the owners that cannot be derived again.
 /// 3. The other servers adopt those owners. All other nodes read them from the trusted lists.
 ///
-/// A name without an owner  falls back to digits and address.
+/// A name without an owner falls back to digits and address.
 extension MemberView {
     /// Listed names, and one current name for each node.
     private static let ownerLimit = 2 * EtcdPlan.agentLimit

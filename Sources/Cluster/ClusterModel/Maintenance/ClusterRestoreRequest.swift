@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// The keys for `cluster restore` in the ledger bucket `cluster`.  
+/// The keys for `cluster restore` in the ledger bucket `cluster`.
 package enum RestoreKey {
     /// The restoring machine's ``ClusterRestoreRequest``.
     package static let order = "restore"

@@ -6,7 +6,7 @@ import MeshBase
 /// The servers exchange no messages about a move. They take turns, and the next probe shows the result:
 ///
 /// 1. The leader, which can hand over even if its client port is closed to the mesh.
-/// 2. Each server at the preferred site, in case the leader fails .
+/// 2. Each server at the preferred site, in case the leader fails.
 package struct LeaderPlacement: Hashable, Sendable {
     /// A voter that is reachable and reports a working datastore.
     package struct Server: Hashable, Sendable {

@@ -61,7 +61,7 @@ package actor BackupKeeper: Service {
     }
 
     private func refresh() async {
-        let (series, servers) = await node.runtime.read { ($0.backupSeries, $0.backupServers) }
+        let (series, servers) = await node.runtime.read { ($0.backups.series, $0.backups.servers) }
         if let series, series != lastSeries {
             // The failures of a lost cluster must not delay the first backup of the next one.
             reset()

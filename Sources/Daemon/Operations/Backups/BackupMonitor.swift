@@ -38,7 +38,7 @@ package struct BackupMonitor: Service {
         var examinedSeries: String?
         while (try? await Task.sleep(for: Self.interval)) != nil {
             let (series, isServer) = await node.runtime.read {
-                ($0.backupSeries, $0.cluster.coordinator.view.role == .server)
+                ($0.backups.series, $0.cluster.coordinator.view.role == .server)
             }
             if isServer || node.runtime.options.keptBackups > 0 {
                 await node.observeKeepers()
@@ -82,7 +82,7 @@ extension RunningNode {
             let status = await runtime.status()
             online = Set(status.peers.filter { $0.state == .alive }.map(\.id) + [status.id])
         }
-        let series = await runtime.read { $0.backupSeries }
+        let series = await runtime.read { $0.backups.series }
         await backupObservations.observe(reports, online: online, series: series)
     }
 

@@ -50,7 +50,7 @@ package struct SaveBackup: NodeOperation, Codable {
             return BackupModel(backup)
         }
         let (series, isServer) = await node.runtime.read {
-            ($0.backupSeries, $0.cluster.coordinator.view.role == .server)
+            ($0.backups.series, $0.cluster.coordinator.view.role == .server)
         }
         guard let series, isServer else {
             guard let newest = try await Self.lastIntact(in: store, where: { _ in true }) else {
@@ -139,7 +139,7 @@ extension RunningNode {
             let now = SystemClock.boot()
             guard
                 let start = await runtime.read({
-                    $0.backupStart(fileKey: key, created: created, at: now)
+                    $0.backups.start(fileKey: key, created: created, at: now)
                 })
             else {
                 throw APIError(

@@ -80,7 +80,7 @@ extension RunningNode {
     func backupCoverage(_ status: NodeStatus) async -> BackupCoverage {
         let (sites, watch) = (status.placement.sites, await backupObservations.watch)
         let now = await backupObservations.clock.unixSeconds(at: SystemClock.now())
-        return await runtime.read { $0.backupCoverage(sites: sites, watch: watch, at: now) }
+        return await runtime.read { $0.backups.coverage(sites: sites, watch: watch, at: now) }
     }
 
     /// Returns the cluster section of `status`, including the nodes' snapshot and firewall reports.

@@ -15,7 +15,7 @@ package struct RestoreCluster: NodeOperation, Codable {
     let without: [String]
     /// Whether a snapshot of another etcd cluster is accepted; absent means no.
     let allowForeign: Bool?
-    /// Whether to run only the checks.  
+    /// Whether to run only the checks.
     let dryRun: Bool?
 
     package init(snapshot: String?, without: [String], allowForeign: Bool, dryRun: Bool = false) {

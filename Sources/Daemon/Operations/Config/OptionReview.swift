@@ -32,7 +32,8 @@ package struct OptionReview: Sendable {
             reviewExitNode(name, node)
             exitProblem = problems.dropFirst(count).first
         }
-        if old.keptBackups == 0, new.keptBackups > 0, node.backupSeries != nil, !node.isOwnerKeySafe
+        if old.keptBackups == 0, new.keptBackups > 0, node.backups.series != nil,
+            !node.isOwnerKeySafe
         {
             lacksOwnerKey = true
             reject(ProveOwnerKey.problem, fix: ProveOwnerKey.fix)

@@ -39,7 +39,8 @@ extension RunningNode {
         details.transport = status.transport
         details.clock = SystemClock.wall()
         details.warnings += await firewallFindings(status) + runtime.maintenanceFindings()
-        details.warnings += await backupFindings(status) + runtime.read { $0.nameConflicts }
+        details.warnings +=
+            await backupFindings(status) + runtime.read { $0.findings.nameConflicts }
         if isProbing {
             details.warnings += await datastoreFindings(status) + runtime.volatileStateFindings
             details.dnsRefusals = await runtime.dnsRefusals
@@ -91,7 +92,7 @@ extension RunningNode {
     /// Repeats the checks whose last result may be a minute old, and pings idle peers.
     private func refreshEvidence() async {
         await runtime.retryFailedWrites()
-        let peers = await runtime.read { $0.peersToProbe(at: SystemClock.boot()) }
+        let peers = await runtime.read { $0.findings.peersToProbe(at: SystemClock.boot()) }
         await withTaskGroup { probes in
             probes.addTask { _ = await firewall?.refresh() }
             for peer in peers {

@@ -15,7 +15,7 @@ package struct GuestModel: Codable, Hashable, Sendable {
     package var member: String?
     /// The node that added the guest.
     package var addedBy: String
-    /// Whether it may use an exit node. 
+    /// Whether it may use an exit node.
     package var allowExit: Bool
     /// This field and the following ones are reported only by the node that the guest is connected
     /// to.

@@ -56,7 +56,7 @@ package struct TrustModel: Codable, Hashable, Sendable {
     /// How many revocations the ledger holds.
     package var ledgerRevocations: Int = 0
 
-    /// How current the node's view is.  
+    /// How current the node's view is.
     package var contact: ContactStage?
 
     package init(meshID: String, node: String, root: String, owner: String) {
@@ -93,7 +93,7 @@ package struct TrustMemberModel: Codable, Hashable, Sendable {
     package var confirmed: Bool = true
     /// The highest version of the member's ledger entries, which a `forget` entry specifies.
     package var ledgerVersion: UInt64 = 0
-    /// The protocol release and the membership certificate. 
+    /// The protocol release and the membership certificate.
     package var release: UInt16?
     package var certificateBase64: String?
     package var addresses: [String] = []

@@ -1,3 +1,4 @@
+import AdminLog
 import Bootstrap
 import ClusterModel
 import Cryptography
@@ -47,93 +48,77 @@ package struct AppointmentReport: Hashable, Sendable {
     }
 }
 
-extension Node {
-    package func appointmentReport(at now: BootInstant) -> AppointmentReport {
-        let (bootstrapping, health) = (cluster.bootstrapping, roster(at: now))
+/// Collects what an appointment needs to know from a node.
+struct AppointmentSurvey {
+    private let node: Node
+
+    init(_ node: Node) { self.node = node }
+
+    func report(at now: BootInstant) -> AppointmentReport {
+        let (bootstrapping, health) = (node.cluster.bootstrapping, node.roster(at: now))
         var facts = BootstrapFacts(certified: bootstrapping.readyFacts)
         facts.closesPorts = !facts.opensPorts
         // A token that designates its founder leaves the number of servers to that machine.
         var usual = bootstrapping.policy?.servers
         if case .designated? = bootstrapping.policy?.mode, bootstrapping.policy?.voterLimit == 1,
-            !configuration.token.grantsVoters, bootstrapping.readyCAHash == nil
+            !node.configuration.token.grantsVoters, bootstrapping.readyCAHash == nil
         {
             usual = NetworkToken.defaultServerCount
         }
-        facts.servers = facts.servers ?? cluster.wantedServers ?? usual
+        facts.servers = facts.servers ?? node.cluster.wantedServers ?? usual
         (facts.settings, facts.isAdopted) = (nil, false)
 
         let servers = health.machines.filter {
             $1.role == .server && $1.state != .unreachable && !$1.isInOtherHistory
         }.keys
-        let (own, rivals) = knownClusters
-        var report = AppointmentReport(datastore: settings.clusterKind.choice, cluster: own)
+        let (own, rivals) = node.knownClusters
+        var report = AppointmentReport(datastore: node.settings.clusterKind.choice, cluster: own)
         report.rivals = rivals
         report.needsSupersession =
             bootstrapping.appointment != nil || !bootstrapping.unfollowedOrders.isEmpty
             || report.rivals.contains { $0.id.generation != bootstrapping.generation }
-            || configuration.token.hasLocalPolicy && !bootstrapping.beganByOrder
+            || node.configuration.token.hasLocalPolicy && !bootstrapping.beganByOrder
             || !rivals.isEmpty && rivals.allSatisfy(own.sharesBootstrap)
         report.supersession = bootstrapping.supersession
         report.policyHash = bootstrapping.policy?.hash
         report.generation = (report.rivals.map(\.id) + bootstrapping.unfollowedOrders).map(
             \.generation
         )
-        .reduce(max(bootstrapping.generation, cluster.leases.generation), max)
+        .reduce(max(bootstrapping.generation, node.cluster.leases.generation), max)
         report.facts = facts
-        report.unendorsedHash = unendorsedCertificate?.statement.value.hash
-        report.voters = remainingVoters
+        report.unendorsedHash = node.unendorsedCertificate?.statement.value.hash
+        report.voters = node.remainingVoters
         report.hasLeaseQuorum =
             health.leaseQuorum().isMet
         report.areLeasesNearlyFull = areLeasesNearlyFull
-        report.hasPossibleFounder = BootstrapAdvice(self).hasPossibleFounder
+        report.hasPossibleFounder = BootstrapAdvice(node).hasPossibleFounder
         report.founderProblem = founderProblem
         report.onlineServers = servers.sorted()
-        report.isServing = cluster.coordinator.isReadyServer
+        report.isServing = node.cluster.coordinator.isReadyServer
         report.hasQuorum =
             health.hasQuorum && Majority(servers.count, of: health.voters.count).isMet
         // A machine that waits for a founder has published no join status yet.
-        let waiting: [NodeID] = machines.presentMembers.filter { member in
-            let preference = cluster.coordinator.siteFact(of: member)?.preference
+        let waiting: [NodeID] = node.machines.presentMembers.filter { member in
+            let preference = node.cluster.coordinator.siteFact(of: member)?.preference
             return bootstrapping.readyCAHash == nil
                 && (preference == .auto || preference == .server)
-                && !hasLeftCluster(member) && isOnline(member)
+                && !node.hasLeftCluster(member) && node.isOnline(member)
         }
         report.possibleServers =
-            Set(health.configuredMachines.willing + waiting).sorted().filter(mayBeServer)
+            Set(health.configuredMachines.willing + waiting).sorted().filter(node.mayBeServer)
         return report
     }
 
+    private var areLeasesNearlyFull: Bool {
+        max(node.cluster.leases.namePercent, node.cluster.leases.changePercent)
+            >= AdminBudget.warningPercent
+    }
+
     private var founderProblem: String? {
-        if let problem = cluster.bootstrapping.appointmentProblem { return problem }
-        guard cluster.coordinator.view.phase == .none else { return nil }
+        if let problem = node.cluster.bootstrapping.appointmentProblem { return problem }
+        guard node.cluster.coordinator.view.phase == .none else { return nil }
         return "it has left the cluster (run `edgevpn-swift cluster rejoin`, and interrupt that "
             + "command if no server is running)"
     }
 
-    /// Whether the token and the access policy allow a machine to be a server.
-    func mayBeServer(_ node: NodeID) -> Bool { cluster.coordinator.peers[node]?.mayServe ?? false }
-
-    func hasLeftCluster(_ node: NodeID) -> Bool {
-        cluster.coordinator.siteFact(of: node)?.hasLeftCluster == true
-    }
-
-    /// See docs/development/decisions/0007-votes-of-withdrawn-voters.md.
-    var isCertificateVerifiable: Bool { unendorsedCertificate == nil || !remainingVoters.isEmpty }
-
-    private var unendorsedCertificate: DecisionCertificate? {
-        let bootstrapping = cluster.bootstrapping
-        guard let certificate = bootstrapping.view.readyCertificate,
-            !bootstrapping.isEndorsed(certificate),
-            !certificate.votes.allSatisfy({
-                bootstrapping.votingPolicy?.mode == .designated($0.voter)
-            })
-        else { return nil }
-        return certificate
-    }
-
-    private var remainingVoters: [NodeID] {
-        ([configuration.certificate] + members.values.map(\.certificate)
-            + records.retiredCertificates)
-            .filter { $0.roles.contains(.voter) && trust.rules.accepts($0) }.map(\.nodeID).sorted()
-    }
 }

@@ -33,7 +33,7 @@ extension Cluster {
         case .message, .timeout:
             // Senders retransmit their messages.
             break
-        case .certificate, .order, .objection, .voterSeen,   .reachable,
+        case .certificate, .order, .objection, .voterSeen, .reachable,
             .datastoreReady,
             .datastoreFailed, .datastoreFenced, .addressable, .runnable, .founders:
             hold?.bootstrapInputs?.append(input)

@@ -70,7 +70,7 @@ package struct DiscoveryRole: OptionSet, Hashable, Sendable {
 
     /// Scans and listens for the machines on its LAN.
     package static let representsSite: DiscoveryRole = DiscoveryRole(rawValue: 1)
-    /// Relays, publishes its record, and receives the datagrams of strangers.
+    /// Relays, publishes its record, and receives the datagrams of non-members.
     package static let reachableRelay: DiscoveryRole = DiscoveryRole(rawValue: 2)
 }
 

@@ -211,7 +211,8 @@ struct Reachability {
 
 extension NodeSettings {
     /// Bits 3, 5, 6, 14, 15 and 16, which a member with 0.6.0 tests.
-    private static let generalCapabilities: UInt32 = 1 << 3 | 1 << 5 | 1 << 6 | 1 << 14 | 1 << 15 | 1 << 16
+    private static let generalCapabilities: UInt32 =
+        1 << 3 | 1 << 5 | 1 << 6 | 1 << 14 | 1 << 15 | 1 << 16
 
     fileprivate var capabilities: UInt32 {
         Self.generalCapabilities | Peering.reassemblesFragments | Peering.propagatesECN

@@ -148,7 +148,7 @@ extension Node {
             transport: settings.transport,
             natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,
-            mappedBy: reachability.portMapper?.mappedBy, problems: problems,
+            mappedBy: reachability.portMapper?.mappedBy, problems: findings.problems,
             dht: DHTSummary(
                 mode: configuration.dht.mode,
                 status: reachability.dht?.agent.node.status ?? .off),

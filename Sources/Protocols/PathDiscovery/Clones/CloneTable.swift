@@ -3,7 +3,6 @@ import NetAddress
 
 /// A second running node with this node's key.
 package struct Clone: Hashable, Sendable {
-    /// Empty if the clone runs a release that sends no claims.
     package let hostname: String
     /// Where its claims come from: the clone itself, or a member that forwards them.
     package let address: SocketAddress
@@ -19,7 +18,7 @@ package enum CloneEvent: Hashable, Sendable {
     case memberCopyConceded(NodeID, elsewhere: [SocketAddress])
 }
 
-/// The state of a node's search for clones, and of the clones of members whose claims it forwards.
+/// The claims that a ``CloneDetector`` has to send, and the clones that it has seen.
 struct CloneTable {
     /// A clone that proved that it is running, and that does not outrank this node so far.
     struct Rival {
@@ -34,16 +33,8 @@ struct CloneTable {
         var sent = 0
     }
 
-    /// Until this time the node contacts no member, so that a copy cannot take over a path or
-    /// session.
-    var quietUntil: BootInstant?
-    /// Until this time every new candidate address is probed.
-    var searchUntil = BootInstant.zero
-    /// Where to search again if the first search reached no member; `nil` after the first contact.
-    var retry: (after: BootInstant, addresses: [SocketAddress])?
     /// Keyed by boot nonce.
     private(set) var rivals: [UInt64: Rival] = [:]
-    var events: [CloneEvent] = []
     private var probes: [SocketAddress: Probe] = [:]
     /// Boot nonces of runs whose concession was handled, oldest first.
     private var conceded: [UInt64] = []
@@ -68,9 +59,9 @@ struct CloneTable {
     private static let sightingsPerMember = 3
 
     var deadline: BootInstant? {
-        guard !probes.isEmpty || !rivals.isEmpty else { return quietUntil }
+        guard !probes.isEmpty || !rivals.isEmpty else { return nil }
         let claims = probes.values.map(\.due) + rivals.values.map(\.nextClaim)
-        return earlier(quietUntil, claims.min())
+        return claims.min()
     }
 
     // MARK: - This node's clones

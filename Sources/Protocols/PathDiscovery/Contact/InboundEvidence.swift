@@ -1,7 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// Whether a stranger's datagram reaches this node over IPv4. A public address does not prove that,
+/// Whether a datagram from an unknown host reaches this node over IPv4. A public address does not prove that,
 /// because a firewall may admit only responses.
 struct InboundEvidence {
     private struct Flow {

@@ -61,8 +61,8 @@ extension PathFinder {
         _ notice: JoinNotice, for hello: RejectedContact, _ context: inout PathContext
     ) {
         let body = hello.message.transaction + [notice.rawValue]
-        let datagram = configuration.keys.sealContact(.joinNotice, body, random: &context.random)
-        sentBytes["join notice", default: 0] += UInt64(datagram.count)
+        let datagram = wire.sealContact(
+            .joinNotice, body, as: "join notice", random: &context.random)
         context.act(.send(datagram, to: hello.address))
     }
 
@@ -90,8 +90,8 @@ extension PathFinder {
 
     /// Replaces the entries that prove this node's admission, and repeats the rejected hellos.
     package mutating func setAdmissions(_ entries: [[UInt8]], at now: BootInstant) {
-        guard entries != admissions else { return }
-        admissions = entries
+        guard entries != wire.admissions else { return }
+        wire.admissions = entries
         firstContact.retryNow(at: now)
     }
 

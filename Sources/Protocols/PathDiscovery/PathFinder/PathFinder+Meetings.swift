@@ -233,9 +233,7 @@ extension PathFinder {
         var writer = ByteWriter(capacity: 16)
         writer.write(localNode.bytes.prefix64)
         writer.write(node.bytes.prefix64)
-        let datagram = configuration.keys.sealContact(.knock, writer.bytes, random: &random)
-        sentBytes["knock", default: 0] += UInt64(datagram.count)
-        return datagram
+        return wire.sealContact(.knock, writer.bytes, as: "knock", random: &random)
     }
 
     mutating func receiveKnock(

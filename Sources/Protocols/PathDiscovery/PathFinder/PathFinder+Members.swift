@@ -29,7 +29,9 @@ extension PathFinder {
                 remove(unadmittedPeers.removeFirst(), &context)
             }
         }
-        guard messages.hasKey(with: credential.node, configuration) else { throw .unauthenticated }
+        guard wire.messages.hasKey(with: credential.node, configuration) else {
+            throw .unauthenticated
+        }
     }
 
     /// - Returns: whether the peer is new.
@@ -37,7 +39,7 @@ extension PathFinder {
     private mutating func addPeer(_ credential: PeerCredential) -> Bool {
         guard credential.node != localNode, peers[credential.node] == nil else { return false }
         peers[credential.node] = PeerPaths()
-        messages.add(credential)
+        wire.messages.add(credential)
         return true
     }
 
@@ -47,7 +49,7 @@ extension PathFinder {
         unadmittedPeers.removeAll { $0 == node }
         peers[node] = nil
         absent.remove(node)
-        messages.remove(node)
+        wire.messages.remove(node)
         punching.remove(node)
         guessing.remove(node)
         removeChannelPaths(relayClient.remove(node), &context)
@@ -58,24 +60,24 @@ extension PathFinder {
     package mutating func setVerifier(
         _ verify: @escaping @Sendable ([UInt8]) -> PeerCredential?, _ context: inout PathContext
     ) {
-        configuration.verifyCredential = verify
+        wire.configuration.verifyCredential = verify
         for node in unadmittedPeers { remove(node, &context) }
     }
 
     /// Replaces the certificate that this node presents.
     package mutating func setCredential(_ credential: [UInt8]) {
-        configuration.credential = credential
+        wire.configuration.credential = credential
     }
 
     /// Replaces the hostname that this node reports to a clone.
     package mutating func setHostname(_ hostname: String) {
-        configuration.hostname = hostname
+        wire.configuration.hostname = hostname
     }
 
     /// Replaces this node's capabilities, and announces them with a hello on every selected path.
     package mutating func setCapabilities(_ capabilities: UInt32, _ context: inout PathContext) {
         guard capabilities != configuration.capabilities else { return }
-        configuration.capabilities = capabilities
+        wire.configuration.capabilities = capabilities
         if capabilities & PathCapability.relays == 0, !relayServer.channels.isEmpty {
             relayServer = RelayServer()
             context.act(.channelsChanged)
@@ -91,7 +93,7 @@ extension PathFinder {
     package func restartTime(of node: NodeID) -> BootInstant? { peers[node]?.restartedAt }
 
     /// Whether the member has proved possession of the tunnel key in its certificate.
-    package func hasProvenKey(_ node: NodeID) -> Bool { messages.hasProvenKey(node) }
+    package func hasProvenKey(_ node: NodeID) -> Bool { wire.messages.hasProvenKey(node) }
 
     // MARK: - First contact
 
@@ -109,7 +111,7 @@ extension PathFinder {
             address.isUsableCandidate || (address.ip.isLoopback && address.port != 0)
         else { return }
         if source == .configured { configured.insert(address) }
-        if now < clones.searchUntil { clones.probe(address, at: now) }
+        clones.noteCandidate(address, at: now)
         addTarget(address, source: source, at: now)
     }
 
@@ -191,7 +193,7 @@ extension PathFinder {
         let count = firstContact.helloCount(of: address)
         let isUnanswered = count > Self.hellosBeforeAlternatives
         for path in [address] + (isUnanswered ? failoverPaths(to: address, at: now) : []) {
-            sendContact(.hello, transaction, to: path, &context)
+            wire.sendContact(.hello, transaction, to: path, &context)
         }
         guard isUnanswered, configured.contains(address),
             count <= Self.hellosWithLookups

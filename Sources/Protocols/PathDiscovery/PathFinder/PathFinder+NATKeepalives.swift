@@ -23,7 +23,8 @@ extension PathFinder {
         guard (peers[node]?.capabilities ?? 0) & PathCapability.relays != 0, !location.isVirtual,
             !isLocal(location), observed.isUsableCandidate,
             !localEndpoints.local.contains(where: { $0.ip == observed.ip }),
-            unrelayedAddress(of: node) == location, let bootNonce = messages.bootNonce(of: node)
+            unrelayedAddress(of: node) == location,
+            let bootNonce = wire.messages.bootNonce(of: node)
         else { return }
         if let current = relayFlow, current.relay != node, isInUse(current, at: now) {
             // Other members ask the configured peers first.
@@ -70,7 +71,7 @@ extension PathFinder {
     private mutating func send(
         _ keepalive: NATKeepalive, to address: SocketAddress, _ context: inout PathContext
     ) {
-        sentBytes["NAT keepalive", default: 0] += UInt64(NATKeepalive.count)
-        context.act(.send(keepalive.encode(configuration.keys), to: address))
+        let datagram = wire.counting(keepalive.encode(configuration.keys), as: "NAT keepalive")
+        context.act(.send(datagram, to: address))
     }
 }

@@ -94,7 +94,7 @@ extension PathFinder {
         guard !recordMeetingSocket(id, port: port, &context) else { return }
         if let (peer, target) = guessing.recordOpen(id, at: context.now) {
             let ping = PathMessage.ping(id: context.random.next()).encode()
-            guard let datagram = seal(ping, for: peer, random: &context.random) else { return }
+            guard let datagram = wire.seal(ping, for: peer, random: &context.random) else { return }
             let hops = HolePunching.openerTTL
             context.act(.socket(.send(datagram, socket: id, to: target, hops: hops)))
             return
@@ -122,7 +122,7 @@ extension PathFinder {
         let id = context.random.next()
         extraSockets.recordProbe(id, for: owner)
         guard
-            let datagram = seal(
+            let datagram = wire.seal(
                 PathMessage.ping(id: id).encode(), for: node, random: &context.random)
         else { return }
         context.act(.socket(.send(datagram, socket: socket, to: address.routed, hops: hops)))

@@ -22,9 +22,10 @@ extension PathFinder {
             else { throw .malformed }
             switch kind {
             case .claim:
-                try receiveClaim(datagram, from: source, &context)
+                try clones.receiveClaim(
+                    datagram, from: source, among: peers, candidates: firstContact, &wire, &context)
             case .claimRequest:
-                try receiveClaimRequest(datagram, from: source, &context)
+                try clones.receiveRequest(datagram, from: source, &wire, &context)
             case .hello:
                 try receiveHello(datagram, from: source, &context)
             case .welcome:
@@ -49,11 +50,7 @@ extension PathFinder {
         _ datagram: [UInt8], _ kind: EnvelopeKind, from source: SocketAddress,
         _ context: inout PathContext
     ) throws(PathDropReason) -> (message: ContactMessage, credential: PeerCredential) {
-        guard let body = configuration.keys.openContact(datagram),
-            let contact = ContactMessage.decode(
-                body, kind: kind, meshID: configuration.meshID,
-                verify: configuration.verifyCredential)
-        else { throw .unauthenticated }
+        let contact = try wire.openContact(datagram, kind)
         if kind == .hello {
             recordArrival(of: contact.credential.node, from: source, at: context.now)
         }
@@ -61,11 +58,11 @@ extension PathFinder {
             context.act(.rejected(credential: contact.message.credential, from: source))
             report(
                 RejectedContact(
-                    peer: contact.credential, address: source, body: body,
+                    peer: contact.credential, address: source, body: contact.body,
                     message: contact.message), kind, &context)
             throw .unauthenticated
         }
-        return contact
+        return (contact.message, contact.credential)
     }
 
     private mutating func receiveHello(
@@ -77,19 +74,21 @@ extension PathFinder {
         guard node != localNode || hello.bootNonce != configuration.bootNonce else {
             throw .ownMessage
         }
-        try replayLimits.admitHello(datagram, from: source, at: now, random: &context.random)
+        try wire.replayLimits.admitHello(datagram, from: source, at: now, random: &context.random)
         // A hello with this node's key is a replay from a previous run, or comes from a machine
         // with a copy of its identity. The welcome lets that machine detect the duplicate.
         guard node != localNode else {
-            sendContact(.welcome, hello.transaction, to: source, &context)
+            wire.sendContact(.welcome, hello.transaction, to: source, &context)
             return
         }
-        guard !defersContact(from: source, at: now), extraSockets.accepts(node, from: source) else {
+        guard !clones.defersContact(from: source, candidates: firstContact, at: now),
+            extraSockets.accepts(node, from: source)
+        else {
             return
         }
         guard
             responds(to: node, at: source, now: now)
-                || !messages.isPresent(hello.bootNonce, of: node)
+                || !wire.messages.isPresent(hello.bootNonce, of: node)
         else { return }
         if peers[node] == nil { recordFirstHello(from: source, at: now) }
         // A hello may be a replay, so its source address never changes an existing path.
@@ -102,7 +101,7 @@ extension PathFinder {
             peers[node]?.selected = source
             selectUnrelayedPath(to: node, &context)
         }
-        sendContact(.welcome, hello.transaction, to: source, &context)
+        wire.sendContact(.welcome, hello.transaction, to: source, &context)
         introduce(credential, hello, at: source, isProven: false, &context)
         // Only a welcome proves that the member's capabilities have changed.
         if let peer = peers[node], peer.capabilities != hello.capabilities,
@@ -113,7 +112,7 @@ extension PathFinder {
         // A challenge confirms that the member moved or restarted. Skip it if the boot and the
         // address are known, or two multihomed members would challenge each other forever.
         if !isFirstPath, let peer = peers[node],
-            !messages.isPresent(hello.bootNonce, of: node)
+            !wire.messages.isPresent(hello.bootNonce, of: node)
                 || peer.selected != source && !peer.isUsable(source, at: now)
         {
             challenge(node, at: source, &context)
@@ -129,10 +128,12 @@ extension PathFinder {
         guard node != localNode else {
             // This is a clone: the transaction is from this run, and a node drops its own hellos.
             firstContact.remove(target)
-            clones.probe(source, at: context.now)
+            clones.table.probe(source, at: context.now)
             return
         }
-        guard !defersContact(from: source, at: context.now) else { return }
+        guard !clones.defersContact(from: source, candidates: firstContact, at: context.now) else {
+            return
+        }
         try addUnadmittedPeer(credential, &context)
         if configured.contains(target) {
             responseSources[target] = source.routed == target ? nil : source.routed
@@ -148,11 +149,12 @@ extension PathFinder {
         let node = credential.node
         peers[node]?.capabilities = welcome.capabilities
         peers[node]?.isIntroduced = true
-        requestClaimsIfReplaced(welcome.bootNonce, of: node, at: source, &context)
-        if !messages.isPresent(welcome.bootNonce, of: node) {
+        clones.requestClaimsIfReplaced(
+            welcome.bootNonce, of: node, at: source, among: peers, &wire, &context)
+        if !wire.messages.isPresent(welcome.bootNonce, of: node) {
             recordRestart(of: node, &context)
         }
-        messages.acceptBoot(welcome.bootNonce, of: node)
+        wire.messages.acceptBoot(welcome.bootNonce, of: node)
         recordObserved(welcome.observed, by: node, at: source, &context)
         introduce(credential, welcome, at: source, isProven: true, &context)
         validatePath(to: node, at: source, roundTrip: roundTrip, &context)
@@ -182,8 +184,8 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, _ context: inout PathContext
     ) throws(PathDropReason) {
         let now = context.now
-        let opened = try messages.open(datagram, configuration)
-        guard !defersContact(from: source, at: now) else { return }
+        let opened = try wire.messages.open(datagram, configuration)
+        guard !clones.defersContact(from: source, candidates: firstContact, at: now) else { return }
         let node = opened.sender
         var message: PathMessage?
         if PathMessage.isPathMessage(opened.body) {
@@ -191,21 +193,23 @@ extension PathFinder {
             if message == nil { throw .malformed }
         }
         guard
-            messages.isFromCurrentBoot(opened)
+            wire.messages.isFromCurrentBoot(opened)
                 || isFreshResponse(message, of: node, at: source, now: now)
         else {
             // Either the sender restarted or this is a replay.
             guard extraSockets.accepts(node, from: source) else { throw .replayed }
-            try replayLimits.admitMessage(datagram, from: source, at: now, random: &context.random)
+            try wire.replayLimits.admitMessage(
+                datagram, from: source, at: now, random: &context.random)
             if case .ping(let id)? = message {
                 sendPong(id, to: node, at: source, &context)
             }
             challenge(node, at: source, &context)
             return
         }
-        requestClaimsIfReplaced(opened.bootNonce, of: node, at: source, &context)
-        let hasRestarted = !messages.isFromCurrentBoot(opened)
-        let (isNewest, isFirstProof) = try messages.accept(opened)
+        clones.requestClaimsIfReplaced(
+            opened.bootNonce, of: node, at: source, among: peers, &wire, &context)
+        let hasRestarted = !wire.messages.isFromCurrentBoot(opened)
+        let (isNewest, isFirstProof) = try wire.messages.accept(opened)
         if hasRestarted { recordRestart(of: node, &context) }
         // A path message on a working path must not trigger probes, or two slow nodes with two
         // paths each would probe forever.
@@ -239,7 +243,7 @@ extension PathFinder {
     private mutating func challenge(
         _ node: NodeID, at address: SocketAddress, _ context: inout PathContext
     ) {
-        let id = messages.challenge(node, at: context.now, random: &context.random)
+        let id = wire.messages.challenge(node, at: context.now, random: &context.random)
         send(.ping(id: id), to: node, at: address, &context)
     }
 
@@ -248,7 +252,7 @@ extension PathFinder {
         _ message: PathMessage?, of node: NodeID, at source: SocketAddress, now: BootInstant
     ) -> Bool {
         guard case .pong(let id, _, _)? = message else { return false }
-        return messages.isChallenge(id, of: node)
+        return wire.messages.isChallenge(id, of: node)
             || peers[node]?.paths[source]?.awaits(id, at: now) == true
     }
 
@@ -296,8 +300,9 @@ extension PathFinder {
         } else if guessing.recordResponse(to: id, by: node) {
             validatePath(to: node, at: source, &context)
             probe(node, at: source, &context)
-        } else if messages.isChallenge(id, of: node), extraSockets.accepts(node, from: source) {
-            messages.endChallenge(of: node)
+        } else if wire.messages.isChallenge(id, of: node), extraSockets.accepts(node, from: source)
+        {
+            wire.messages.endChallenge(of: node)
             // Send a hello, since a member that moved or restarted may have new details.
             if peers[node]?.isUsable(source, at: now) != true, !source.isExtraSocket {
                 addTarget(source, source: .member, at: now)

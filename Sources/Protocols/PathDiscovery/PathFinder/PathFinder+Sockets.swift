@@ -5,7 +5,7 @@ import NetAddress
 extension PathFinder {
     /// Sets whether the caller executes each ``SocketCommand``. Call this before anything else.
     package mutating func setCanOpenSockets(_ canOpen: Bool) {
-        configuration.canOpenSockets = canOpen
+        wire.configuration.canOpenSockets = canOpen
     }
 
     /// Handles an event from a stream or an extra socket.

@@ -19,20 +19,16 @@ import NetAddress
 ///     a dead uplink              ``Uplinks``: tries another
 ///     a dead tunnel              ``TunnelFailure``: leaves the paths that filter it
 ///     other nodes need a relay   ``RelayServer``: forwards for them
-///     a duplicate node key       ``CloneTable``: sends claims until one node concedes
+///     a duplicate node key       ``CloneDetector``: sends claims until one node concedes
 package struct PathFinder {
-    var configuration: PathConfiguration
+    var wire: PathWire
     /// All peers that presented a certificate.
     var peers = PeerTable<PeerPaths>()
     /// The ``peers`` that the node has not admitted, oldest first.
     var unadmittedPeers: [NodeID] = []
     /// See PathFinder+Absence.
     var absent: Set<NodeID> = []
-    var messages = MemberMessages()
-    var replayLimits = ReplayLimits()
     var firstContact = HelloScheduler()
-    /// The entries that hellos and welcomes carry; see ``RejectedContact/admissions``.
-    var admissions: [[UInt8]] = []
     var localEndpoints = LocalEndpoints()
     var punching = HolePunching()
     var extraSockets = ExtraSockets()
@@ -47,7 +43,7 @@ package struct PathFinder {
     /// Configured addresses that get no hellos, but are still the first choice for streams and relays.
     var paused: Set<SocketAddress> = []
     /// The source of a configured peer's last welcome, if that is another address than the configured
-    /// one. 
+    /// one.
     var responseSources: [SocketAddress: SocketAddress] = [:]
     var streams = StreamFallback()
     /// The destinations routed through the mesh.
@@ -55,21 +51,20 @@ package struct PathFinder {
     /// The destinations routed through other VPNs.
     var otherTunnels = OverlayDestinations()
     var uplinks = Uplinks()
-    var clones = CloneTable()
-    /// Ranks this node against a clone to decide which keeps the identity.
-    package var seniority = Seniority()
+    var clones: CloneDetector = CloneDetector()
     private var lastTimeout: BootInstant?
-    /// Bytes sent since startup, by message type.
-    package internal(set) var sentBytes: [String: UInt64] = [:]
 
     /// The maximum body of a member message: the envelope limit minus header, hint, counters and
     /// tag.
     package static let messageLimit = 1_100
 
     package init(configuration: PathConfiguration) {
-        self.configuration = configuration
+        wire = PathWire(configuration: configuration)
     }
 
+    var configuration: PathConfiguration { wire.configuration }
+    /// Bytes sent since startup, by message type.
+    package var sentBytes: [String: UInt64] { wire.sentBytes }
     package var localNode: NodeID { configuration.node }
 
     // MARK: - Timers
@@ -96,7 +91,7 @@ package struct PathFinder {
 
     package mutating func timeout(_ context: inout PathContext) {
         let now = context.now
-        sendDueClaims(&context)
+        clones.sendDueClaims(&wire, &context)
         guard clones.quietUntil == nil else { return }
         if wasSuspended(at: now) { revalidateAllPaths(&context) }
         lastTimeout = now
@@ -133,7 +128,7 @@ package struct PathFinder {
     package mutating func send(_ body: [UInt8], to node: NodeID, _ context: inout PathContext) {
         precondition(body.count <= Self.messageLimit, "a message must fit in one datagram")
         guard let address = peers[node]?.selected,
-            let datagram = seal(body, for: node, random: &context.random)
+            let datagram = wire.seal(body, for: node, random: &context.random)
         else { return }
         peers[node]?.paths[address]?.lastMessageSent = context.now
         context.act(.send(datagram, to: address))
@@ -147,7 +142,7 @@ package struct PathFinder {
         hops: UInt8? = nil, _ context: inout PathContext
     ) {
         guard let address = address ?? peers[node]?.selected,
-            let datagram = seal(message.encode(), for: node, random: &context.random)
+            let datagram = wire.seal(message.encode(), for: node, random: &context.random)
         else { return }
         if let hops {
             context.act(.sendWithTTL(datagram, to: address, hops: hops))
@@ -156,30 +151,4 @@ package struct PathFinder {
         }
     }
 
-    /// Encrypts `body` into a datagram. Returns `nil` if the member's key is invalid.
-    mutating func seal(
-        _ body: [UInt8], for node: NodeID, random: inout SeededGenerator
-    ) -> [UInt8]? {
-        guard let datagram = messages.seal(body, for: node, configuration, random: &random) else {
-            return nil
-        }
-        sentBytes[PathMessage.name(of: body), default: 0] += UInt64(datagram.count)
-        return datagram
-    }
-
-    /// Sends a hello or a welcome.
-    mutating func sendContact(
-        _ kind: EnvelopeKind, _ transaction: [UInt8], to address: SocketAddress,
-        _ context: inout PathContext
-    ) {
-        let message = ContactMessage(
-            transaction: transaction, suites: configuration.suites,
-            capabilities: configuration.capabilities, bootNonce: configuration.bootNonce,
-            observed: address, credential: configuration.credential, admissions: admissions)
-        let body = message.encode(
-            kind: kind, meshID: configuration.meshID, key: configuration.signingKey)
-        let datagram = configuration.keys.sealContact(kind, body, random: &context.random)
-        sentBytes[kind == .hello ? "hello" : "welcome", default: 0] += UInt64(datagram.count)
-        context.act(.send(datagram, to: address))
-    }
 }

@@ -271,7 +271,6 @@ final class BootstrapChecker {
                 }
             }
         }
-        let present = world.machines.filter { !$0.isClone }
         guard !exceedsFaultBudget else { return }
         guard let decided = world.decidedAt else {
             if world.canDecide {

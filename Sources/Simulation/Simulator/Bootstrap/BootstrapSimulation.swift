@@ -68,7 +68,7 @@ package final class BootstrapSimulation {
         checker = BootstrapChecker(scenario: scenario)
         for index in 0..<count {
             let part: BootstrapMachine.Part = index < voters ? .voter : .growth
-            if part == .voter, !scenario.electsVoters   {
+            if part == .voter, !scenario.electsVoters {
                 checker.voters.insert(index)
             }
             machines.append(

@@ -248,7 +248,7 @@ extension NodeLogReplay {
             tell(owner.map { "the owner key is \($0.short)" } ?? "the node awaits its owner")
         case .message, .certificate, .order, .objection, .datastoreReady, .datastoreFailed,
             .datastoreFenced,
-              .timeout:
+            .timeout:
             break
         }
     }

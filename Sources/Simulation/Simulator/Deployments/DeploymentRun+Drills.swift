@@ -29,11 +29,11 @@ extension DeploymentRun {
     func abandonDrill(on selection: Int, _ drill: Drill) throws(DeploymentFailure) {
         let index =
             drill.contains(.onServer) && !servers.isEmpty
-            ? try server(selectedBy: selection) : selection
+            ? try commands.server(selectedBy: selection) : selection
         // One of two servers cannot remove the other. It also has no later writes, so it rightly
         // follows a restore in place.
         let neededServers = drill.subtracting(.withReboots) == .onServer ? 2 : 3
-        guard backup != nil, mayRebuild(on: index),
+        guard commands.backup != nil, mayRebuild(on: index),
             !servers.contains(index) || servers.count >= neededServers,
             model.deployment.machine(index)?.has(.hub) == false
         else { return }
@@ -43,19 +43,19 @@ extension DeploymentRun {
         } else {
             simulation.split([index])
             reinstall(index)
-            updateSparedFlows()
+            traffic.updateSparedFlows()
             simulation.start(simulation.machines[index])
-            try run(seconds: 2)
+            try advance(seconds: 2)
         }
         simulation.datastores.isDrill = true
         defer { simulation.datastores.isDrill = false }
         if drill.isSuperset(of: [.onServer, .inPlace]) {
-            try restoreInPlace(on: index, without: others.map(hostname))
+            try commands.restoreInPlace(on: index, without: others.map(commands.hostname))
         } else {
-            try rebuild(on: index)
+            try commands.rebuild(on: index)
         }
         if drill.contains(.withReboots) { simulation.crash(index, downTime: .seconds(2)) }
-        try run(seconds: Self.outageSeconds)
+        try advance(seconds: Self.outageSeconds)
         simulation.shutDown(index)
         if drill.contains(.withReboots) { powerOff(others) }
     }
@@ -63,20 +63,22 @@ extension DeploymentRun {
     /// Recovers while the other servers are off. They then boot with their data.
     func recoverWithoutServers(on index: Int, _ drill: Drill) throws(DeploymentFailure) {
         let isInPlace = drill.contains(.inPlace) && servers.count > 1
-        let survivor = isInPlace ? try server(selectedBy: index) : index
-        guard isInPlace || backup != nil && mayRebuild(on: index) && !servers.contains(index) else {
+        let survivor = isInPlace ? try commands.server(selectedBy: index) : index
+        guard
+            isInPlace || commands.backup != nil && mayRebuild(on: index) && !servers.contains(index)
+        else {
             return
         }
         let lost = servers.filter { $0 != survivor }
         powerOff(lost)
-        try run(seconds: Self.outageSeconds)
+        try advance(seconds: Self.outageSeconds)
         if isInPlace {
-            try restoreInPlace(on: survivor, without: lost.map(hostname))
+            try commands.restoreInPlace(on: survivor, without: lost.map(commands.hostname))
         } else {
-            try rebuild(on: survivor)
+            try commands.rebuild(on: survivor)
         }
         if drill.contains(.withReboots) { powerOff([survivor], downTime: .seconds(2)) }
-        try run(seconds: Self.outageSeconds)
+        try advance(seconds: Self.outageSeconds)
     }
 
     /// Every machine has ended up in the history that the operator wants.
@@ -88,17 +90,17 @@ extension DeploymentRun {
     private func cutOff(_ index: Int, isRetired: Bool, by others: [Int]) throws(DeploymentFailure) {
         model.mayNeedOperator = true
         model.victims.insert(index)
-        updateSparedFlows()
-        simulation.cutOff(index)
-        try run(seconds: Self.outageSeconds)
+        traffic.updateSparedFlows()
+        simulation.hosts.cutOff(index)
+        try advance(seconds: Self.outageSeconds)
         guard isRetired, let server = others.first else { return }
-        try remove(index, on: server)
+        try commands.remove(index, on: server)
     }
 
     func powerOff(_ machines: [Int], downTime: Duration? = nil) {
         model.mayNeedOperator = true
         model.victims.formUnion(machines)
-        updateSparedFlows()
+        traffic.updateSparedFlows()
         for machine in machines { simulation.crash(machine, downTime: downTime) }
     }
 

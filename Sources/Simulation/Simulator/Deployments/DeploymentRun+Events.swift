@@ -18,35 +18,35 @@ extension DeploymentRun {
             if !event.overlaps || next?.kind.isPlanned ?? true { try recover() }
         }
         // A promotion that is still due is no reason for a warning.
-        watchLogs()
-        try converge(completely: true)
-        restartMonitoring()
-        watchedLogs = [:]
+        health.watchLogs()
+        try technician.converge(completely: true)
+        traffic.restartMonitoring()
+        health.watchedLogs = [:]
     }
 
     private func run(_ event: DeploymentEvent) throws(DeploymentFailure) {
         if event.kind == .clusterMove || event.kind == .damagedData {
-            try converge(completely: true)
+            try technician.converge(completely: true)
         }
         if !isDisturbed { takeImages() }
         let isFirstFault = !isDisturbed
         let service =
             isFirstFault && event.seconds >= Self.failoverSeconds ? try publishService() : nil
-        if event.kind.isMaintenance { watchLogs() }
+        if event.kind.isMaintenance { health.watchLogs() }
         simulation.tell("event: \(event)")
         if !event.kind.sparesConnections {
-            connections = []
+            traffic.connections = []
         } else if isFirstFault {
-            openConnections(service: service)
+            traffic.openConnections(service: service)
         }
         isDisturbed = true
         try begin(event)
-        simulation.cuts = model.cuts
+        simulation.network.cuts = model.cuts
         // A brief loss of packets is no excuse for a long outage.
         if event.seconds <= Self.briefSeconds, isFirstFault, !event.overlaps { model.cuts = [] }
-        updateSparedFlows()
-        try run(seconds: event.seconds)
-        try checkDoctorDuringFault(event)
+        traffic.updateSparedFlows()
+        try advance(seconds: event.seconds)
+        try health.checkDoctorDuringFault(event)
         if let service { try checkFailover(of: service) }
         if isFirstFault, event.seconds >= Self.failoverSeconds { try checkCallDuringFault() }
     }
@@ -55,7 +55,7 @@ extension DeploymentRun {
         try repairDisks()
         model.victims = []
         model.cuts = []
-        simulation.cuts = []
+        simulation.network.cuts = []
         for machine in simulation.machines {
             machine.serviceTime = .zero
             machine.timerLateness = .zero
@@ -63,22 +63,23 @@ extension DeploymentRun {
         simulation.heal()
         // Without a cluster machine, only the others' findings show that the cluster is lost.
         let isClusterLost = model.clusterMachines.isEmpty && !simulation.datastores.released.isEmpty
-        try run(seconds: isClusterLost ? Self.detectionSeconds : Self.observationSeconds)
+        try advance(
+            seconds: isClusterLost ? HealthChecker.detectionSeconds : Self.observationSeconds)
         // The operator may change anything from here on.
-        connections = []
+        traffic.connections = []
         try repeatLostSetup()
-        try repeatLostScaling()
-        try converge()
-        try replaceEmptyCluster()
-        restartMonitoring()
-        watchedLogs = [:]
+        try commands.repeatLostScaling()
+        try technician.converge()
+        try commands.replaceEmptyCluster()
+        traffic.restartMonitoring()
+        health.watchedLogs = [:]
         isDisturbed = false
         simulation.datastores.endSplitBrain()
         // The operator replaces a backup whose cluster is gone.
-        if let backup,
+        if let backup = commands.backup,
             simulation.datastores.released.last?.generation ?? 0 > backup.manifest.generation
         {
-            takeBackup()
+            commands.takeBackup()
         }
     }
 
@@ -101,7 +102,7 @@ extension DeploymentRun {
             machine.serviceTime = .milliseconds(40)
             machine.timerLateness = .milliseconds(300)
         case .newAddress:
-            simulation.endStreams(of: machine)
+            simulation.network.endStreams(of: machine)
             simulation.move(index)
             model.set(.hub, to: false, on: index)
         case .hostileRoute:
@@ -110,7 +111,7 @@ extension DeploymentRun {
             route.source = .announcement
             let networks = machine.outsideNetworks
             simulation.setOutsideNetworks(networks + [route], of: index)
-            try run(seconds: 2 * Self.observationSeconds)
+            try advance(seconds: 2 * Self.observationSeconds)
             simulation.setOutsideNetworks(networks, of: index)
         case .isolation:
             for other in deployment.usedSites where other != machine.site {
@@ -125,9 +126,11 @@ extension DeploymentRun {
             }
         case .natForgets, .secondUplink:
             simulation.rebootRouter(of: index, renumbering: event.kind == .secondUplink)
-            for neighbor in neighbors { simulation.endStreams(of: simulation.machines[neighbor]) }
+            for neighbor in neighbors {
+                simulation.network.endStreams(of: simulation.machines[neighbor])
+            }
             if event.kind == .secondUplink {
-                simulation.uplinks[machine.site]?.delay += .milliseconds(20)
+                simulation.network.uplinks[machine.site]?.delay += .milliseconds(20)
             }
         case .reinstall: reinstall(index)
         case .reinstallServers: servers.forEach(reinstall)
@@ -136,52 +139,53 @@ extension DeploymentRun {
             let agents = model.clusterMachines.map(\.index).filter { !servers.contains($0) }
             for next in servers + agents.prefix(2) {
                 reinstall(next)
-                updateSparedFlows()
+                traffic.updateSparedFlows()
                 try recover()
             }
         case .destroy:
             model.mayNeedOperator = true
             simulation.crash(index)
-            exclude(index)
-        case .setHostname: try rename(index, to: hostname(index) + "x")
+            commands.exclude(index)
+        case .setHostname: try rename(index, to: commands.hostname(index) + "x")
         case .setAddress:
             guard let address = freeAddress else { break }
             if machine.disk.datastore != .none { model.mayNeedOperator = true }
-            try restart(index) { $0.settings.fixedIPv4 = address }
+            try technician.restart(index) { $0.settings.fixedIPv4 = address }
         case .copyHostname:
             model.mayNeedOperator = true
-            try rename(index, to: hostname(deployment.firstMachine))
+            try rename(index, to: commands.hostname(deployment.firstMachine))
         case .dropClusterOption:
             model.mayNeedOperator = true
-            try restart(index) { $0.settings.clusterKind = .none }
+            try technician.restart(index) { $0.settings.clusterKind = .none }
         case .rotateServerToken:
             model.mayNeedOperator = true
             for server in servers { simulation.datastores[id(of: server)].hasOutdatedToken = true }
             // Each server notices the rotation at its next probe.
-            try run(seconds: 15)
-        case .setMetered: changeSettings(of: index) { $0.isMetered.toggle() }
-        case .setRelay: changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
-        case .addGuest: try addGuest(on: index)
-        case .accessApply: try apply(AccessMatrix(bits: event.argument ?? 0))
+            try advance(seconds: 15)
+        case .setMetered: technician.changeSettings(of: index) { $0.isMetered.toggle() }
+        case .setRelay:
+            technician.changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
+        case .addGuest: try commands.addGuest(on: index)
+        case .accessApply: try commands.apply(AccessMatrix(bits: event.argument ?? 0))
         case .revoke, .withdraw:
-            try revoke(index, closingCredential: event.kind == .revoke)
+            try commands.revoke(index, closingCredential: event.kind == .revoke)
             if event.argument != nil { simulation.crash(index) }
         case .forget:
-            try decommission(index)
-            try forget(id(of: index))
+            try commands.decommission(index)
+            try commands.forget(id(of: index))
         case .clusterLeave:
-            try leaveCluster(index)
-            if !event.overlaps { try waitForLeaseHandover(of: index) }
-        case .clusterRejoin: try leaveAndRejoinCluster(index)
-        case .clusterRemove: try decommission(index)
+            try commands.leaveCluster(index)
+            if !event.overlaps { try commands.waitForLeaseHandover(of: index) }
+        case .clusterRejoin: try commands.leaveAndRejoinCluster(index)
+        case .clusterRemove: try commands.decommission(index)
         case .clusterRestore:
-            try restoreInPlace(on: server(selectedBy: index))
+            try commands.restoreInPlace(on: commands.server(selectedBy: index))
         case .clusterUpgrade:
-            try maintain(on: server(selectedBy: index), needsLease: true) {
-                simulation.upgrade(on: $0)
+            try commands.maintain(on: commands.server(selectedBy: index), needsLease: true) {
+                simulation.hosts.upgrade(on: $0)
             }
-        case .failingDisk: try requestLease(withFailingDiskOn: index)
-        case .readOnlyDisk: try restart(index) { $0.disk.isFailing = true }
+        case .failingDisk: try commands.requestLease(withFailingDiskOn: index)
+        case .readOnlyDisk: try technician.restart(index) { $0.disk.isFailing = true }
         case .damagedFiles: damageFiles(event.argument ?? 0, on: index)
         case .history: try addHistory(whileOff: index)
         case .abandonedDrill: try abandonDrill(on: index, Drill(rawValue: event.argument ?? 0))
@@ -189,9 +193,10 @@ extension DeploymentRun {
             try recoverWithoutServers(on: index, Drill(rawValue: event.argument ?? 0))
         case .diskImages: try returnFromImages(event.argument ?? 1)
         case .damagedData: try damageData(on: event.argument ?? 0)
-        case .forgetInOutage: try forgetDuringOutage(event.argument ?? 0)
-        case .clusterScale: try scale(to: event.argument ?? 3, isInterrupted: event.overlaps)
-        case .clusterMove: try moveServer(server(selectedBy: index))
+        case .forgetInOutage: try commands.forgetDuringOutage(event.argument ?? 0)
+        case .clusterScale:
+            try commands.scale(to: event.argument ?? 3, isInterrupted: event.overlaps)
+        case .clusterMove: try commands.moveServer(commands.server(selectedBy: index))
         }
     }
 
@@ -228,6 +233,6 @@ extension DeploymentRun {
         guard simulation.machines[index].settings.runsDatastore else {
             return simulation.changeSettings(of: index) { $0.hostname = name }
         }
-        try restart(index) { $0.settings.hostname = name }
+        try technician.restart(index) { $0.settings.hostname = name }
     }
 }

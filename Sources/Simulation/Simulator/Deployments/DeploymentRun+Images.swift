@@ -49,7 +49,7 @@ extension DeploymentRun {
         }
         guard !chosen.isEmpty else { return }
         // Every image then lacks some writes.
-        try run(seconds: 12)
+        try advance(seconds: 12)
         let intact = servers.filter { server in !chosen.contains { $0.index == server } }
         powerOff(intact + chosen.map(\.index))
         for (index, image) in chosen {
@@ -59,21 +59,23 @@ extension DeploymentRun {
         }
         simulation.datastores.restore(chosen.map { (id(of: $0.index), $0.image.data) })
         // The lease voters have forgotten their later numbers.
-        fencingNumber = 0
+        commands.fencingNumber = 0
         for index in choices >> 5 & 1 == 1 ? intact : chosen.map(\.index) {
             simulation.start(simulation.machines[index])
         }
-        try run(seconds: Self.headStartSeconds)
+        try advance(seconds: Self.headStartSeconds)
     }
 
     /// Changes a value on one of three or more servers, and tries the commands before it has stopped.
     func damageData(on selection: Int) throws(DeploymentFailure) {
         guard servers.count >= 3 else { return }
-        let index = try server(selectedBy: selection)
+        let index = try commands.server(selectedBy: selection)
         simulation.datastores[id(of: index)].isDamaged = true
         simulation.datastores[id(of: index)].probesUntilDamageIsFound = 15
-        try run(seconds: 12)
-        if let intact = servers.first(where: { $0 != index }) { try requireRefusals(on: intact) }
+        try advance(seconds: 12)
+        if let intact = servers.first(where: { $0 != index }) {
+            try commands.requireRefusals(on: intact)
+        }
         try wait(seconds: 240) {
             simulation.datastores[id(of: index)].isDamaged
                 ? DeploymentFailure(.cluster, "n\(index) keeps its damaged data") : nil

@@ -15,7 +15,7 @@ extension DeploymentRun {
     var freeAddress: IPAddress? {
         let range = token.ipv4Range
         guard case .v4(let network) = range.address else { return nil }
-        var taken = simulation.machines.map(\.settings.fixedIPv4) + [guestAddress]
+        var taken = simulation.machines.map(\.settings.fixedIPv4) + [traffic.guestAddress]
         for node in simulation.machines.compactMap(\.node) {
             taken += node.members.values.map(\.ipv4) + [node.ipv4]
         }
@@ -63,7 +63,7 @@ extension DeploymentRun {
 
     func checkFailover(of address: IPAddress) throws(DeploymentFailure) {
         try wait(seconds: 10) { routeProblem(to: address) }
-        connections.removeAll { $0.prefix == IPPrefix(host: address) }
+        traffic.connections.removeAll { $0.prefix == IPPrefix(host: address) }
         for server in servers { _ = simulation.perform(on: server) { $0.publish(services: []) } }
     }
 
@@ -82,10 +82,10 @@ extension DeploymentRun {
             }.map { DeploymentFailure(.dns, "n\($0.index) has the wrong records for a Service") }
         }
         // One machine is drained.
-        openConnections(service: address)
+        traffic.openConnections(service: address)
         publishService(at: address, on: Array(backends.suffix(1)))
-        try run(seconds: 4)
-        connections = []
+        try advance(seconds: 4)
+        traffic.connections = []
     }
 
     /// A call between two machines that the fault spares gets a response.
@@ -97,7 +97,7 @@ extension DeploymentRun {
         else { return }
         var call: UInt64 = 0
         let node = id(of: target.index)
-        try require(on: caller.index) {
+        try commands.require(on: caller.index) {
             call = try $0.calls.begin([0], to: $0.members[node], &$0.context)
         }
         try wait(seconds: 30) {
@@ -122,11 +122,11 @@ extension DeploymentRun {
                     ? nil : DeploymentFailure(.command, "a call to n\(last) ends with \(result)")
             }
         }
-        flows = []
+        traffic.flows = []
         try expect(.failure(.denied))
         // A token of edgevpn has no admin key, so nothing can grant access.
         guard !deployment.token.isDerived else { return }
-        try administer { try $0.grant(MachineAccess.read.rawValue, to: caller) }
+        try commands.administer { try $0.grant(MachineAccess.read.rawValue, to: caller) }
         try expect(.success(25_000))
     }
 }

@@ -90,11 +90,11 @@ extension Deployment {
 extension DeploymentRun {
     func setUp() throws(DeploymentFailure) {
         for machine in simulation.machines { (machine.isExcluded, machine.site) = (true, -1) }
-        simulation.requireDatastoreQuorum()
+        simulation.hosts.requireDatastoreQuorum()
         for site in deployment.usedSites { build(site) }
         for machine in deployment.machines { configure(machine) }
         simulation.start(simulation.machines[deployment.firstMachine])
-        if let access = deployment.access { try apply(access) }
+        if let access = deployment.access { try commands.apply(access) }
 
         let invited = deployment.machines.filter { $0.has(.invited) }
         guard !invited.isEmpty else { return }
@@ -115,27 +115,27 @@ extension DeploymentRun {
                 && $0.withNode { $0.cluster.bootstrapping.readyCAHash } == nil
         }) {
             for machine in model.clusterMachines {
-                try restart(machine.index) { $0.settings.clusterKind = .etcd }
+                try technician.restart(machine.index) { $0.settings.clusterKind = .etcd }
             }
         }
         if let access = model.deployment.access,
             simulation.included.allSatisfy(\.disk.adminLog.isEmpty)
         {
-            try run(seconds: 1)
-            try apply(access)
+            try advance(seconds: 1)
+            try commands.apply(access)
         }
         let lost = model.revoked.filter { node in
             simulation.included.allSatisfy { $0.withNode { $0.isRevoked(node) } == false }
         }
         guard !lost.isEmpty else { return }
         model.exposed.subtract(lost)
-        let secret = newSecret()
-        try administer { try $0.withdraw(lost, secret: secret) }
+        let secret = commands.newSecret()
+        try commands.administer { try $0.withdraw(lost, secret: secret) }
     }
 
     func invite(_ machines: [Int], sponsor: Int, spareUses: Int = 0) throws(DeploymentFailure) {
-        let issuer = SigningKey(seed: newSecret())
-        try administer {
+        let issuer = SigningKey(seed: commands.newSecret())
+        try commands.administer {
             try $0.invite(
                 issuer: issuer.publicKey, uses: machines.count + spareUses, lifetime: nil,
                 sponsors: [id(of: sponsor)])
@@ -158,7 +158,7 @@ extension DeploymentRun {
         let network = site.nat == nil || site.nat == .firewall ? outside : inside
         let gateway = SimulatedGateway(
             site.nat, address: .v4(outside + 1), acceptsInput: acceptsInput)
-        simulation.uplinks[number] = SimulatedUplink(
+        simulation.network.uplinks[number] = SimulatedUplink(
             delay: .milliseconds(site.latency), loss: Double(site.loss) / 1_000)
         for (position, planned) in deployment.machines.filter({ $0.site == number }).enumerated() {
             let machine = simulation.machines[planned.index]
@@ -174,7 +174,7 @@ extension DeploymentRun {
                 site.nat == .firewall
                 ? SimulatedGateway(.firewall, address: ip, acceptsInput: false) : gateway
             machine.hasStaticAddress = planned.has(.hub) || site.nat == .firewall
-            if site.blocksUDP { simulation.withoutUDP.insert(planned.index) }
+            if site.blocksUDP { simulation.network.withoutUDP.insert(planned.index) }
         }
     }
 

@@ -10,12 +10,12 @@ extension DeploymentRun {
 
     /// The machine must enforce a change that it cannot save, and must not confirm it.
     func rotateSecret(withFailingDiskOn index: Int) throws(DeploymentFailure) {
-        let admin = adminMachine
+        let admin = commands.adminMachine
         guard !deployment.token.isDerived, admin != index else { return }
-        let secret = newSecret()
-        try administer(on: admin) { try $0.rotate(to: secret) }
+        let secret = commands.newSecret()
+        try commands.administer(on: admin) { try $0.rotate(to: secret) }
         try waitForLog(of: admin)
-        try run(seconds: 2)
+        try advance(seconds: 2)
         let members = simulation.node(of: admin)?.trustReport.members ?? []
         if members.contains(where: {
             $0.id == id(of: index) && $0.confirmedDigest == digest(on: admin)
@@ -27,7 +27,7 @@ extension DeploymentRun {
     /// Restarts the nodes that started with a read-only disk, as `doctor` advises after the repair.
     func repairDisks() throws(DeploymentFailure) {
         for machine in simulation.machines where machine.disk.isFailing {
-            try restart(machine.index) { $0.disk.repair() }
+            try technician.restart(machine.index) { $0.disk.repair() }
         }
     }
 
@@ -47,16 +47,16 @@ extension DeploymentRun {
 
     /// Short-lived machines join, and a checkpoint retires them while `sleeper` is off.
     func addHistory(whileOff sleeper: Int) throws(DeploymentFailure) {
-        let admin = adminMachine
+        let admin = commands.adminMachine
         let key = simulation.machines[admin].disk.identity.signingKey
         let issuer = NodeID(simulation.random.bytes32())
-        try administer(on: admin) {
+        try commands.administer(on: admin) {
             try $0.invite(
                 issuer: issuer, uses: Self.pastJoins, lifetime: nil, sponsors: [key.publicKey])
         }
         for _ in 0..<Self.pastJoins {
             let node = NodeID(simulation.random.bytes32())
-            try require(on: admin) {
+            try commands.require(on: admin) {
                 $0.trust.sponsor(
                     Joins.Request(node: node, issuer: issuer, isFirstAttempt: true), key: key,
                     &$0.context)
@@ -69,12 +69,12 @@ extension DeploymentRun {
         try waitForLog(of: admin)
         if sleeper != admin {
             model.victims.insert(sleeper)
-            updateSparedFlows()
+            traffic.updateSparedFlows()
             simulation.crash(sleeper)
         }
-        let secret = newSecret()
-        try administer(on: admin) { try $0.rotate(to: secret) }
-        if let access = model.deployment.access { try apply(access) }
+        let secret = commands.newSecret()
+        try commands.administer(on: admin) { try $0.rotate(to: secret) }
+        if let access = model.deployment.access { try commands.apply(access) }
         let log = simulation.node(of: admin)?.adminLog.state
         // The invitation ends altogether if a wrong clock has dated other joins after its own.
         if let invitation = log?.invitation(issuer: issuer),

@@ -46,28 +46,18 @@ package final class DeploymentRun {
     var replacement: Deployment?
     /// Whether an event has begun since the deployment last converged.
     var isDisturbed: Bool = false
-    /// The cluster logs of some nodes, while no warning is allowed.
-    var watchedLogs: [Int: ClusterChanges] = [:]
-    /// When each breakage was first seen.
-    var brokenSince: [Breakage: BootInstant] = [:]
-    /// The verdicts that are wrong unless a broken flow gets a reply by the deadline.
-    var doubtedVerdicts: [Breakage: (failure: DeploymentFailure, deadline: BootInstant)] = [:]
 
     private(set) var stage = Stage.boot
     var model: DeploymentModel
-    var flows: [MonitoredFlow] = []
-    var connections: [OpenConnection] = []
+    private(set) lazy var traffic: TrafficChecker = TrafficChecker(run: self)
+    private(set) lazy var health: HealthChecker = HealthChecker(run: self)
+    private lazy var verdicts: VerdictChecker = VerdictChecker(run: self)
+    private(set) lazy var commands: AdminCommands = AdminCommands(run: self)
+    private(set) lazy var technician: Technician = Technician(run: self)
     var leaks: LeakChecker = LeakChecker()
-    var nextFlow: UInt32 = 0
-    var nextPing: UInt32 = 1
     let token: NetworkToken
     let adminKey: SigningKey
-    /// The fencing number of the last lease that the run has acquired.
-    var fencingNumber: UInt64 = 0
-    /// The operator's newest backup.
-    var backup: RecoveryBackup?
     var archive: ImageArchive = ImageArchive()
-    var guestAddress: IPAddress?
     private var hostnameHolders = HostnameHolders()
     private var ticks = 0
 
@@ -106,17 +96,17 @@ package final class DeploymentRun {
         switch next {
         case .boot: try boot()
         case .events:
-            if deployment.events.contains(where: \.kind.mayLoseVoters) { try checkLease() }
-            try startFlows()
+            if deployment.events.contains(where: \.kind.mayLoseVoters) { try commands.checkLease() }
+            try traffic.startFlows()
             try runEvents()
-            try checkInvitations()
-            try checkLease()
-        case .calm: try checkCalm()
+            try commands.checkInvitations()
+            try commands.checkLease()
+        case .calm: try traffic.checkCalm()
         case .reachability:
-            try checkReachability()
+            try traffic.checkReachability()
             try checkServices()
             try checkCalls()
-        case .idle: try checkUplinks()
+        case .idle: try traffic.checkUplinks()
         }
     }
 
@@ -130,9 +120,9 @@ package final class DeploymentRun {
 
     private func boot() throws(DeploymentFailure) {
         try setUp()
-        if deployment.startsUnattended, !deployment.hasBootFaults { watchLogs() }
-        defer { watchedLogs = [:] }
-        try run(
+        if deployment.startsUnattended, !deployment.hasBootFaults { health.watchLogs() }
+        defer { health.watchedLogs = [:] }
+        try advance(
             seconds: deployment.hasBootFaults
                 ? Self.bootFaultSeconds : Int(simulation.options.startSpread.components.seconds))
         simulation.heal()
@@ -140,20 +130,20 @@ package final class DeploymentRun {
             model.mayNeedOperator = true
             try repeatLostSetup()
         }
-        try converge()
+        try technician.converge()
         guard !model.absent.isEmpty else { return }
         let late = model.absent.sorted()
-        try run(seconds: deployment.installationGap)
+        try advance(seconds: deployment.installationGap)
         startLateMachines()
         try checkMeetings(of: late)
-        try converge()
+        try technician.converge()
     }
 
     /// A late machine connects within the deadline, unless it needs the operator.
     private func checkMeetings(of late: [Int]) throws(DeploymentFailure) {
         guard deployment.options.contains(.publicDHT), !model.mayNeedOperator else { return }
         let early = model.present.map(\.index).filter { !late.contains($0) }.map(id(of:))
-        try wait(seconds: meetingSeconds) {
+        try wait(seconds: traffic.meetingSeconds) {
             late.first { index in
                 simulation.machines[index].withNode { node in
                     early.contains { node.members[$0]?.state == .alive }
@@ -175,11 +165,11 @@ package final class DeploymentRun {
         let deadline = simulation.now + .seconds(seconds)
         while let remaining = problem() {
             guard simulation.now < deadline else { throw remaining }
-            try run(seconds: 2)
+            try advance(seconds: 2)
         }
     }
 
-    func run(seconds: Int) throws(DeploymentFailure) {
+    func advance(seconds: Int) throws(DeploymentFailure) {
         let end = simulation.now + .seconds(seconds)
         while simulation.now < end {
             ticks += 1
@@ -187,20 +177,37 @@ package final class DeploymentRun {
             where (ticks + machine.index).isMultiple(of: Self.lookupTicks) {
                 simulation.step(machine, .candidates(machine.peers ?? []))
             }
-            for flow in flows { ping(flow) }
+            for flow in traffic.flows { traffic.ping(flow) }
             simulation.run(until: simulation.now + Self.tick)
             if let violation = simulation.violations.first {
                 throw DeploymentFailure(.safety, violation)
             }
             takeImages(isFirst: true)
             try leaks.check(simulation, model)
-            try checkOutages()
-            try checkConnections()
-            if ticks.isMultiple(of: 2) { try checkLogs() }
-            noteBreakages()
-            try judgeDoubtedVerdicts()
+            try traffic.checkOutages()
+            try traffic.checkConnections()
+            if ticks.isMultiple(of: 2) { try health.checkLogs() }
+            verdicts.noteBreakages()
+            try verdicts.judgeDoubtedVerdicts()
             if ticks.isMultiple(of: 10) { try hostnameHolders.check(simulation) }
-            if ticks.isMultiple(of: 10) { try checkVerdicts() }
+            if ticks.isMultiple(of: 10) { try verdicts.checkVerdicts() }
+        }
+    }
+
+    var servers: [Int] {
+        model.clusterMachines.map(\.index).filter {
+            if case .server = simulation.machines[$0].disk.datastore { true } else { false }
+        }
+    }
+
+    /// The machines that their role, their token and the access policy allow to be servers.
+    var eligibleServers: [Int] {
+        model.clusterMachines.filter(\.mayServe).map(\.index).filter { index in
+            let isVoter = simulation.machines[index].token.voterGrants.contains {
+                $0.issuer == id(of: index)
+            }
+            return (isVoter || deployment.token != .namedVoters)
+                && model.listedRoles[id(of: index)] != .agent
         }
     }
 

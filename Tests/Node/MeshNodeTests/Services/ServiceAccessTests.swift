@@ -114,8 +114,8 @@ struct ServiceAccessTests {
         world.run(until: world.now + .seconds(3))
         #expect(try resolve("n\(agent)") == web.addresses)
         #expect(try resolve("n\(server)").first == own && resolve("api") == [own])
-        #expect(try node(server).nameConflicts.map(\.level) == [.note, .note])
-        #expect(try node(agent).nameConflicts.count { $0.level == .problem } == 1)
+        #expect(try node(server).findings.nameConflicts.map(\.level) == [.note, .note])
+        #expect(try node(agent).findings.nameConflicts.count { $0.level == .problem } == 1)
         let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 9, word1: 9, word2: 9, word3: 9)))
             .publicKey
         #expect(throws: GuestProblem.self) {

@@ -114,7 +114,9 @@ package struct KnownCluster: Hashable, Sendable {
 
 extension Supersession {
     /// Whether the owner has chosen another history over the data on `server`.
-    package func discards(_ data: LocalHistory, of bootstrap: KnownCluster, on server: NodeID) -> Bool {
+    package func discards(_ data: LocalHistory, of bootstrap: KnownCluster, on server: NodeID)
+        -> Bool
+    {
         let history = bootstrap.history(data, on: server)
         // A choice that has not seen the report was not about this data, whose mark is unknown.
         return data.isAssumed
