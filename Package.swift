@@ -207,11 +207,12 @@ let modules: [Target] = [
         values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
     module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
     module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
-    module("Platform/HTTPAPI", ["MeshBase", "NetAddress"] + nio),
+    module("Platform/JSONCoding", ["MeshBase"]),
+    module("Platform/HTTPAPI", ["JSONCoding", "MeshBase", "NetAddress"] + nio),
     module(
         "Platform/HostNetwork",
         values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode", "Storage"]),
-    module("Platform/ProcessSupport", ["LinuxIO", "MeshBase", "Storage", logging]),
+    module("Platform/ProcessSupport", ["JSONCoding", "LinuxIO", "MeshBase", "Storage", logging]),
 
     // Services: socket servers, each on its own thread
     module(
@@ -226,13 +227,16 @@ let modules: [Target] = [
     module(
         "Services/BridgedSockets",
         ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Proxy", "Transport", logging]),
-    module("Services/WebPage", values + ["CWebAssets", "HTTPAPI", "LinuxIO"], exclude: ["Assets"]),
+    module(
+        "Services/WebPage", values + ["JSONCoding", "CWebAssets", "HTTPAPI", "LinuxIO"],
+        exclude: ["Assets"]),
 
     // Datastores: their drivers
     module(
         "Datastores/ClusterHost",
         values + nio + [
-            "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterModel", "Configuration", "LinuxIO",
+            "JSONCoding", "CNGHTTP2", "COpenSSL", "CProcess", "CZlib", "ClusterModel",
+            "Configuration", "LinuxIO",
             "Storage", "Transport", "YAML", .product(name: "NIOEmbedded", package: "swift-nio"),
         ]),
 
@@ -246,14 +250,16 @@ let modules: [Target] = [
     module(
         "Daemon/Operations",
         values + cores + [
-            "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
+            "JSONCoding", "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO",
+            "MeshNode",
             "PolicyFile", "PortForwarding", "ProcessSupport", "RecoveryPlanning", "Runtime",
             "Transport", "WebPage", logging,
         ]),
     module(
         "Daemon/Daemon",
         values + cores + [
-            "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
+            "JSONCoding", "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork",
+            "Kairos",
             "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
             "Storage", "WebPage", "YAML",
             boringSSL, logging,
@@ -282,13 +288,14 @@ let modules: [Target] = [
     module(
         "CLI/Demo",
         [
-            "ClusterModel", "Configuration", "Bootstrap", "DNS", "HTTPAPI", "LinuxIO",
+            "JSONCoding", "ClusterModel", "Configuration", "Bootstrap", "DNS", "HTTPAPI", "LinuxIO",
             "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
         ]),
     module(
         "CLI/Installer",
         [
-            "ClusterHost", "ClusterModel", "Configuration", "Daemon", "HostNetwork", "Kairos",
+            "JSONCoding", "ClusterHost", "ClusterModel", "Configuration", "Daemon", "HostNetwork",
+            "Kairos",
             "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
             "YAML",
         ]),
@@ -303,7 +310,7 @@ let modules: [Target] = [
     module(
         "CLI/Enrollment",
         [
-            "Administration",
+            "JSONCoding", "Administration",
             "CQRCode", "Configuration", "Bootstrap", "Cryptography", "DNS", "Daemon", "HTTPAPI",
             "HostNetwork", "Installer", "Kairos", "Ledger", "LinuxIO", "Membership", "MeshBase",
             "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
@@ -312,20 +319,22 @@ let modules: [Target] = [
     module(
         "CLI/SupportReport",
         [
-            "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+            "JSONCoding", "Configuration", "Daemon", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
             "NetAddress", "Operations", "Pairing", "ProcessSupport", "Storage", "YAML",
         ]),
     module("CLI/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
     module(
         "CLI/NodeClient",
         [
-            "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode",
+            "JSONCoding", "ClusterHost", "Configuration", "HTTPAPI", "LinuxIO", "MeshBase",
+            "MeshNode",
             "ClusterModel", "Cryptography", "Operations", "ProcessSupport",
         ]),
     module(
         "CLI/SavedMeshes",
         values + [
-            "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI", "LinuxIO",
+            "JSONCoding", "Administration", "ClusterHost", "Configuration", "Daemon", "HTTPAPI",
+            "LinuxIO",
             "MeshNode", "NodeClient", "Operations", "ProcessSupport", "RecoveryPlanning",
         ]),
 ]
@@ -336,7 +345,8 @@ let programs: [Target] = [
         dependencies: values + cores + [
             "Administration", "PolicyFile", "RecoveryPlanning", "SavedMeshes",
             "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
-            "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
+            "HTTPAPI", "HostNetwork", "Installer", "JSONCoding", "LinuxIO", "MeshNode",
+            "NodeClient",
             "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
             "Simulator",
             "Storage", "SupportReport", "Tunnel", "YAML", arguments,
@@ -368,7 +378,8 @@ let testedIndirectly: Set<String> = [
 
 /// Each target costs seconds to build, so modules with few tests share one.
 let sharedTestTargets: [String: String] = [
-    "YAML": "Configuration", "ProcessSupport": "LinuxIO", "EdgeVPN": "Daemon",
+    "YAML": "Configuration", "JSONCoding": "HTTPAPI", "ProcessSupport": "LinuxIO",
+    "EdgeVPN": "Daemon",
     "Installer": "Tool", "Demo": "Tool", "Enrollment": "Tool", "SimulationRunner": "Tool",
     "SupportReport": "Tool", "Tunnel": "Tool",
 ]
@@ -410,7 +421,7 @@ let systemTests: [Target] = [
     tests("CommandTests", []),
     tests(
         "ReleasedTests",
-        values + cores + ["MeshNode", "Storage", "Runtime", "HTTPAPI", "Operations"],
+        values + cores + ["MeshNode", "Storage", "Runtime", "HTTPAPI", "JSONCoding", "Operations"],
         exclude: ["Released"]),
     tests(
         "SimulationTests",

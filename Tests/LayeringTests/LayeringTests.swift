@@ -14,7 +14,7 @@ private let layers: [String: Int] = [
     "Bootstrap": 3, "Leases": 3, "ClusterModel": 3, "Pairing": 3, "Proxy": 3, "AdminLog": 3,
     "AccessPolicy": 3,
     "ClusterControl": 4,
-    "MeshNode": 5, "LinuxIO": 5, "YAML": 5,
+    "MeshNode": 5, "LinuxIO": 5, "YAML": 5, "JSONCoding": 5,
     "DataPlane": 6, "Storage": 6, "Configuration": 6, "Transport": 6, "HTTPAPI": 6,
     "RecoveryPlanning": 6, "SimulationSupport": 6,
     "HostNetwork": 7, "Simulator": 7, "ProcessSupport": 7,
@@ -41,8 +41,8 @@ private let groupOrder: [String] = [
 private let pureGroups: Set<String> = ["Base", "Protocols", "Cluster", "Node", "Simulation"]
 
 /// Targets whose outcome depends on their inputs alone.
-private let cores = layers.filter { (0...5).contains($0.value) && $0.key != "LinuxIO" }.keys
-    .sorted()
+private let cores = Set(layers.filter { (0...5).contains($0.value) }.keys)
+    .subtracting(["LinuxIO", "JSONCoding"]).sorted()
 
 private struct Rule: CustomStringConvertible, Sendable {
     let targets: [String]

@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterHost
 import Configuration
 import Glibc

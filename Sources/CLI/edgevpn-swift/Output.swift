@@ -1,3 +1,4 @@
+import JSONCoding
 import ArgumentParser
 import ClusterHost
 import Configuration

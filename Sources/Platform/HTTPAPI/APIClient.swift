@@ -1,3 +1,4 @@
+import JSONCoding
 import Glibc
 import MeshBase
 import NIOCore

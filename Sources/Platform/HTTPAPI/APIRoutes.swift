@@ -1,3 +1,4 @@
+import JSONCoding
 import MeshBase
 
 /// One HTTP request after the transport has checked it, as plain values.

@@ -1,3 +1,4 @@
+import JSONCoding
 import MeshBase
 
 /// An API operation. A value holds the arguments, and the type is the only thing that the command,

@@ -1,3 +1,4 @@
+import JSONCoding
 import FoundationEssentials
 import Logging
 import MeshBase
@@ -25,9 +26,7 @@ package struct LogRecord: Codable, Hashable, Sendable {
 
     /// The text format leaves the time to the log collector, such as systemd or a container runtime.
     package func line(in format: LogFormat) -> String {
-        guard format == .json else { return "\(level): \(message)" }
-        let quoted = message.escaping(["\\": #"\\"#, "\"": #"\""#])
-        return #"{"time":"\#(time)","level":"\#(level)","message":"\#(quoted)"}"#
+        format == .json ? jsonLine(self) : "\(level): \(message)"
     }
 }
 

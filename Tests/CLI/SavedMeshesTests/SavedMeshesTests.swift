@@ -1,3 +1,4 @@
+import JSONCoding
 import Foundation
 import HTTPAPI
 import MeshBase
@@ -160,11 +161,11 @@ import Testing
     @Test("A command's JSON is nested unchanged, and JSON lines become a list")
     func nestedJSON() throws {
         func nested(_ text: String) throws -> String {
-            String(decoding: try encodeJSON(AnyJSON(text)), as: UTF8.self)
+            String(decoding: try encodeJSON(MeshResult.json(in: text)), as: UTF8.self)
         }
         let text = #"{"a":[1,-2,0.5,18446744073709551615,true,null,"1"],"b":{}}"#
         #expect(try nested(text) == text)
         #expect(try nested("{}\n{}\n") == "[{},{}]")
-        #expect(AnyJSON("plain text") == nil)
+        #expect(MeshResult.json(in: "plain text") == nil)
     }
 }

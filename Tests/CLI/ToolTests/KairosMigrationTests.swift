@@ -2,7 +2,10 @@ import ClusterHost
 import Foundation
 import Installer
 import ProcessSupport
+import ClusterHost
+import JSONCoding
 import Testing
+import YAML
 
 @Suite("Installing and migrating on Kairos")
 final class KairosMigrationTests {
@@ -66,11 +69,13 @@ final class KairosMigrationTests {
         let text = try KairosPairing.cloudConfig(
             existing: "install: {device: /dev/sdb}\np2p: {role: worker, network_token: ''}",
             token: "T", options: "peer: [a:1, b:2]\n")
-        for part in [
-            #""device": "/dev/sdb""#, #""network_token": "T", "role": "worker""#,
-            #""EDGEVPN_PEER": "a:1,b:2""#,
-        ] {
-            #expect(text.contains(part))
-        }
+        let config = JSONValue(try #require(try readYAMLDocuments(text, file: "result").first))
+        let expected: JSONValue = [
+            "install": ["device": "/dev/sdb", "nousers": true],
+            "p2p": [
+                "network_token": "T", "role": "worker", "vpn": ["env": ["EDGEVPN_PEER": "a:1,b:2"]],
+            ],
+        ]
+        #expect(config == expected && text.hasPrefix("#cloud-config\n"))
     }
 }

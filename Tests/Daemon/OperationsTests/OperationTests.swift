@@ -1,3 +1,4 @@
+import JSONCoding
 import AdminLog
 import Cryptography
 import Foundation

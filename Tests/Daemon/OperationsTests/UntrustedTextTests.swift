@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterModel
 import HTTPAPI
 import Ledger

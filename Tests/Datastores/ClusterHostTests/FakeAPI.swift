@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterHost
 import ClusterModel
 import Glibc
@@ -73,7 +74,7 @@ final class FakeAPI {
     func list(members: [(name: String, address: IPAddress)]) {
         let objects: [JSONValue] = members.enumerated().map { index, member in
             [
-                "id": .literal("\(UInt64.max - UInt64(index))"), "name": .string(member.name),
+                "id": .number(.init(UInt64.max - UInt64(index))), "name": .string(member.name),
                 "peerURLs": [.string(EtcdPlan.peerURL(member.address))],
             ]
         }

@@ -387,7 +387,7 @@ import Testing
             run(["/bin/cat", list]).output.contains("n2-333333"), "a namesake replaces no Node")
         _ = machine.admitAgent(to: cluster, replacing: ["n2-333333"])
         #expect(run(["/bin/cat", list]).output == own)
-        #expect(machine.text("requests").contains(#"{"finalizers": ["example.com/other"]}"#))
+        #expect(machine.text("requests").contains(#"{"finalizers":["example.com/other"]}"#))
     }
 
     /// A machine without an RTC battery reports 1970 until it has synchronized.

@@ -40,9 +40,9 @@ struct KubeadmConfigurationTests {
     func defaults() throws {
         let text = try initText("")
         for part in [
-            #""controlPlaneEndpoint": "10.1.255.254:6443""#, #""advertiseAddress": "10.1.0.5""#,
-            #"{"name": "node-ip", "value": "10.1.0.5"}"#, #""certSANs": ["*.mesh.internal"]"#,
-            #""kubernetesVersion": "v1.34.3""#, #""podSubnet": "10.42.0.0/16""#, #""taints": []"#,
+            #""controlPlaneEndpoint":"10.1.255.254:6443""#, #""advertiseAddress":"10.1.0.5""#,
+            #"{"name":"node-ip","value":"10.1.0.5"}"#, #""certSANs":["*.mesh.internal"]"#,
+            #""kubernetesVersion":"v1.34.3""#, #""podSubnet":"10.42.0.0/16""#, #""taints":[]"#,
         ] {
             #expect(text.contains(part))
         }
@@ -75,11 +75,11 @@ struct KubeadmConfigurationTests {
             ---
             """)
         for part in [
-            #""podSubnet": "10.200.0.0/16", "serviceSubnet": "10.43.0.0/16""#,
-            #""certSANs": ["*.mesh.internal", "k8s.example.org"]"#,
-            #""value": "150"}, {"name": "election-timeout", "value": "5000"}]"#,
-            #""maxPods": 50,"#, #""failSwapOn": false,"#, #""providerID": "a\"b\u000a""#,
-            #""name": "alpha-1a2b3c""#,
+            #""podSubnet":"10.200.0.0/16","serviceSubnet":"10.43.0.0/16""#,
+            #""certSANs":["*.mesh.internal","k8s.example.org"]"#,
+            #""value":"150"},{"name":"election-timeout","value":"5000"}]"#,
+            #""maxPods":50,"#, #""failSwapOn":false,"#, #""providerID":"a\"b\n""#,
+            #""name":"alpha-1a2b3c""#,
         ] {
             #expect(text.contains(part))
         }
@@ -109,8 +109,8 @@ struct KubeadmConfigurationTests {
     func joining(isServer: Bool) throws {
         let text = try KubeadmConfiguration(overrides: "", file: "").joinText(
             machine, try grant(certificateKey: isServer ? "00ff" : nil), discoveryFile: "/d")
-        #expect(text.contains(#""tlsBootstrapToken": "abcdef.0123456789abcdef""#))
-        #expect(text.contains(#""controlPlane": {"certificateKey": "00ff""#) == isServer)
+        #expect(text.contains(#""tlsBootstrapToken":"abcdef.0123456789abcdef""#))
+        #expect(text.contains(#""controlPlane":{"certificateKey":"00ff""#) == isServer)
     }
 }
 

@@ -32,7 +32,7 @@ extension MeshTests {
                 let start = Self.underJournal + [journal] + (try anna.upCommand) + options
 
                 #expect(try await anna.host.attempt(start + ["--relay", "maybe"]).status == 2)
-                #expect(logged().hasPrefix(#"<3>{"time":"#) && logged().contains("--relay"))
+                #expect(logged().hasPrefix(#"<3>{"level":"#) && logged().contains("--relay"))
                 let process = try anna.host.start(start)
                 try await anna.answers(process)
                 let peer = try await bert.up()

@@ -1,3 +1,4 @@
+import JSONCoding
 import HTTPAPI
 
 /// The target of these tests' operations.

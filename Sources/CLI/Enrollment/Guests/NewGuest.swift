@@ -1,3 +1,4 @@
+import JSONCoding
 import Cryptography
 import Glibc
 import HTTPAPI

@@ -1,3 +1,4 @@
+import JSONCoding
 import Administration
 import LinuxIO
 import MeshBase
@@ -104,7 +105,7 @@ package struct MeshChange: Sendable {
             }
         }
         guard !plan.output.isEmpty else { return plan }
-        plan.result = AnyJSON(wrapping: plan.output)
+        plan.result = .array(plan.output.map(JSONValue.string))
         if !visit.trust.reachesSite {
             plan.status = .unreachable
             plan.problems = [errorSummary(visit.onlyHubResponds.description)]

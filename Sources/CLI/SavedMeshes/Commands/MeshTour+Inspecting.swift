@@ -1,3 +1,4 @@
+import JSONCoding
 import HTTPAPI
 import MeshBase
 import MeshNode
@@ -61,7 +62,7 @@ extension MeshTour {
         let problems = FleetText.problems(machines) + (isEmpty ? [Self.emptySite] : [])
         var result = MeshResult(
             visit.mesh.name, problems.isEmpty ? .ok : .problem, problems: problems)
-        result.result = AnyJSON(wrapping: machines)
+        result.result = try JSONValue(encoding: machines)
         // Without output, the problems are printed instead of the hub's own report.
         result.output =
             isEmpty

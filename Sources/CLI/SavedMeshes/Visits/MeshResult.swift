@@ -1,3 +1,4 @@
+import JSONCoding
 import Daemon
 import HTTPAPI
 import LinuxIO
@@ -19,7 +20,7 @@ package struct MeshResult: Encodable, Sendable {
     package var notes: [String] = []
     var lastReachedUnixSeconds: Int64?
     /// The command's own JSON output.
-    var result: AnyJSON?
+    var result: JSONValue?
     /// The command's own text output.
     package var output: [String] = []
     /// Whether the command's arguments are invalid in this mesh.
@@ -45,9 +46,16 @@ package struct MeshResult: Encodable, Sendable {
             problems: [errorSummary(failure?.description ?? "\(error)")])
     }
 
+    /// Parses one value, or one value on each line as a list.
+    package static func json(in output: String) -> JSONValue? {
+        guard !output.isEmpty else { return nil }
+        return JSONValue(parsing: output)
+            ?? JSONValue(parsing: "[\(output.nonemptyLines.joined(separator: ","))]")
+    }
+
     init(_ mesh: String, of command: CommandOutput) {
         self.init(mesh, command.succeeded ? .ok : .problem)
-        result = AnyJSON(command.output)
+        result = Self.json(in: command.output)
         if result == nil { output = command.output.nonemptyLines }
         isUsageError = command.status == CommandExit.invalidUsage.rawValue
         guard !command.succeeded else { return }

@@ -1,3 +1,4 @@
+import JSONCoding
 import Bootstrap
 import HTTPAPI
 import Leases

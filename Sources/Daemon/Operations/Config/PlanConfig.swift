@@ -1,3 +1,4 @@
+import JSONCoding
 import Configuration
 import HTTPAPI
 import MeshNode

@@ -1,3 +1,4 @@
+import JSONCoding
 import DNS
 import HTTPAPI
 import Ledger

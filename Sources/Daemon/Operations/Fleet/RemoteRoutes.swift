@@ -1,3 +1,4 @@
+import JSONCoding
 import AccessPolicy
 import Configuration
 import HTTPAPI

@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterHost
 import Cryptography
 import FoundationEssentials
@@ -22,7 +23,7 @@ extension KubernetesWatcher {
                     of: name, version: version,
                     to: [["ip": "\(address)", "hostname": .string(hostname)]])
             case .release(let name, let version):
-                setStatus(of: name, version: version, to: .literal("null"))
+                setStatus(of: name, version: version, to: .null)
             case .setExternalIP(let name, let address):
                 (name, .patch(["spec": ["externalIPs": .array(address.map { ["\($0)"] } ?? [])]]))
             case .apply(let companion):

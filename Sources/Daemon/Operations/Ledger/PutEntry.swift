@@ -1,3 +1,4 @@
+import JSONCoding
 import HTTPAPI
 import Ledger
 import MeshBase

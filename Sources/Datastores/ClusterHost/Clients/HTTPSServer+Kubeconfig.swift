@@ -1,3 +1,4 @@
+import JSONCoding
 import MeshBase
 import NetAddress
 import YAML

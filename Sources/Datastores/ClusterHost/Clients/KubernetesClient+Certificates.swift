@@ -1,3 +1,4 @@
+import JSONCoding
 import Cryptography
 import Glibc
 import LinuxIO
@@ -30,7 +31,7 @@ extension KubernetesClient {
                     "request": .string(
                         PEM.encode(request, label: "CERTIFICATE REQUEST").utf8.base64),
                     "signerName": "kubernetes.io/kube-apiserver-client",
-                    "expirationSeconds": .literal("\(KubernetesCertificate.lifetimeSeconds)"),
+                    "expirationSeconds": .integer(KubernetesCertificate.lifetimeSeconds),
                     "usages": ["digital signature", "client auth"],
                 ],
             ])

@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterModel
 import FoundationEssentials
 
@@ -17,7 +18,7 @@ extension KubernetesClient {
         var (changes, size): ([String: JSONValue], Int) = ([:], text.utf8.count)
         for entry in saved.sorted(by: { $0.metadata.sequence > $1.metadata.sequence }) {
             size += entry.size
-            if size > Self.savedByteLimit { changes[entry.name] = .literal("null") }
+            if size > Self.savedByteLimit { changes[entry.name] = .null }
         }
         changes[name] = .string(text)
         try create(
@@ -43,10 +44,10 @@ extension KubernetesClient {
                 "annotations": .object(added.annotations.mapValues(JSONValue.string)),
             ]
             var spec: [String: JSONValue] = ["taints": .array(added.taints.map(JSONValue.init))]
-            if entry.metadata.isCordoned { spec["unschedulable"] = .literal("true") }
+            if entry.metadata.isCordoned { spec["unschedulable"] = true }
             try patch(.nodes, entry.name, ["metadata": metadata, "spec": .object(spec)])
             try patch(
-                .configMaps, Self.savedNodes, ["data": .object([entry.name: .literal("null")])])
+                .configMaps, Self.savedNodes, ["data": .object([entry.name: .null])])
             restored.append(entry.name)
         }
         return restored

@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterModel
 import LinuxIO
 import MeshBase
@@ -29,7 +30,7 @@ extension KubernetesClient {
             guard SystemClock.boot() < deadline else { throw HostFailure("timed out") }
             // A StatefulSet gives the replacement the same name.
             let options: JSONValue = [
-                "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": .literal("0"),
+                "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0,
                 "preconditions": ["uid": .string(pod.uid)],
             ]
             let request = HTTPSClient.Request(

@@ -1,3 +1,4 @@
+import JSONCoding
 import FoundationEssentials
 
 /// What a credential plugin prints for kubectl and other programs that use client-go.

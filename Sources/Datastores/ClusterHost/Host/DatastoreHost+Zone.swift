@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterModel
 
 extension DatastoreHost {
@@ -14,7 +15,7 @@ extension DatastoreHost {
         var metadata: [String: JSONValue] = [
             "labels": .object(changes.labels.mapValues(JSONValue.string)),
             "annotations": .object(
-                changes.annotations.mapValues { $0.map(JSONValue.string) ?? .literal("null") }),
+                changes.annotations.mapValues { $0.map(JSONValue.string) ?? .null }),
         ]
         // The API rejects the patch if another program has set the zone since the read.
         metadata["resourceVersion"] = found.metadata.resourceVersion.map(JSONValue.string)

@@ -1,3 +1,4 @@
+import JSONCoding
 import ClusterModel
 import LinuxIO
 import NetAddress
@@ -60,9 +61,12 @@ package struct PodNetwork: Hashable, Sendable {
         else { return try Self.giveWay(on: interface) }
         // Pods that started before the plugin would lose their network.
         if expectsPlugin, !fileExists(Self.configurationFile) { return }
-        let mtuText = try readText("/sys/class/net/\(interface)/mtu").prefix(while: \.isNumber)
+        let mtuFile = "/sys/class/net/\(interface)/mtu"
+        guard let mtu = Int(try readText(mtuFile).prefix(while: \.isNumber)) else {
+            throw HostFailure("\(mtuFile) has no number")
+        }
         try masquerade()
-        try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
+        try updateFile(Self.configurationFile, Array(configuration(mtu: mtu).utf8))
         try Self.setRoutes(routes, on: interface)
     }
 
@@ -95,11 +99,11 @@ package struct PodNetwork: Hashable, Sendable {
     }
 
     /// Uses only the reference CNI plugins, which every kubeadm installation has.
-    private func configuration(mtu: String) -> String {
+    private func configuration(mtu: Int) -> String {
         let bridge: JSONValue = [
             "type": "bridge", "bridge": .string(Self.bridge), "isDefaultGateway": true,
             "hairpinMode": true,
-            "mtu": .literal(mtu),
+            "mtu": .integer(mtu),
             "ipam": [
                 "type": "host-local", "ranges": [[["subnet": "\(own)"]]],
             ],

@@ -10,6 +10,11 @@ package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws ->
     return escapingUnprintableCharacters(inJSON: Array(try encoder.encode(value)))
 }
 
+/// The same as text, for a value without floating-point numbers, which alone can fail to encode.
+package func jsonLine(_ value: some Encodable) -> String {
+    String(decoding: (try? encodeJSON(value)) ?? [], as: UTF8.self)
+}
+
 package func decodeJSON<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
     try JSONDecoder().decode(type, from: Data(bytes))
 }
