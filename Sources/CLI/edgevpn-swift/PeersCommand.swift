@@ -59,8 +59,8 @@ struct PeersCommand: AsyncParsableCommand {
             return try await PeersWatch(client: client, table: table, json: output.json).run()
         }
         let peers = try await client.ask(ListPeers())
-        // Scripts expect only the peer table.
-        let showsGuests = !output.json && isatty(STDOUT_FILENO) == 1
+        // Scripts expect only the peer table, and other machines do not list their guests.
+        let showsGuests = fleet == nil && !output.json && isatty(STDOUT_FILENO) == 1
         let guests = showsGuests ? try await client.ask(ListGuests()) : []
         try output.show(peers) {
             table.text(peers)
