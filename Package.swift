@@ -304,7 +304,7 @@ let modules: [Target] = [
         [
             "AdminLog", "Configuration", "Bootstrap", "Cryptography", "HTTPAPI", "Ledger",
             "AccessPolicy", "ClusterHost", "ClusterModel", "LinuxIO", "NetAddress", "PolicyFile",
-            "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
+            "Membership", "MeshBase", "MeshNode", "NodeClient", "Operations", "ProcessSupport",
             "RecoveryPlanning",
         ]),
     module(

@@ -26,9 +26,10 @@ private let layers: [String: Int] = [
     "Daemon": 12,
     "SupportReport": 13,
     "EdgeVPN": 13, "Sandbox": 13,
-    "Administration": 13, "Demo": 13, "Installer": 13, "NodeClient": 13, "SimulationRunner": 13,
-    "Enrollment": 14, "SavedMeshes": 14,
-    "edgevpn-swift": 15,
+    "Demo": 13, "Installer": 13, "NodeClient": 13, "SimulationRunner": 13,
+    "Administration": 14,
+    "Enrollment": 15, "SavedMeshes": 15,
+    "edgevpn-swift": 16,
 ]
 
 /// The folders of Sources, lowest first.

@@ -32,7 +32,7 @@ struct ReleasedWireTests {
     @Test("Trailing fields are skipped in extensible messages and rejected in the others")
     func laterFields() {
         for message in ReleasedMessages.all where !message.name.hasPrefix("founding") {
-            let isRead = message.isRead(message.encoded + [0xAB, 0xCD, 0xEF])
+            let isRead = message.isRead(message.encoded + [0xAA, 0xCD, 0xEF])
             #expect(isRead == message.isExtensible, "\(message.name)")
         }
     }

@@ -5,7 +5,7 @@ import Prerequisites
 import Simulator
 import Testing
 
-/// Simulates the bootstrap and planner state machines under every fault: loss, duplication,
+/// Simulates the bootstrap and coordinator state machines under every fault: loss, duplication,
 /// reordering, one-way partitions, crashes at any action, torn and lost writes, lost and
 /// rolled-back disks, clones, suspends, clock drift and century-long jumps, premature operator
 /// commands, resets, and more machines than the policy allows.

@@ -49,9 +49,14 @@ struct MaintenanceSimulationTests {
         let world = try cluster()
         var report = MaintenanceReport()
         report.certificateExpiry = 1_700_000_000 + 40 * 86_400
-        var restarts: [(machine: Int, at: BootInstant)] = []
+        var restarts: [Int] = []
         world.hosts.maintenanceObserver = { [unowned world] machine, task in
-            if case .restart = task { restarts.append((machine, world.now)) }
+            guard case .restart = task else { return }
+            restarts.append(machine)
+            #expect(
+                (0..<4).allSatisfy {
+                    $0 == machine || world.status(of: $0)?.cluster.isServing == true
+                })
         }
         for index in 0..<4 {
             _ = try world.perform(on: index) { node in
@@ -64,8 +69,7 @@ struct MaintenanceSimulationTests {
         world.run(until: world.now + .seconds(7_200)) { _ in restarts.count >= 4 }
         world.run(until: world.now + .seconds(100))
         try settle(world)
-        #expect(restarts.map(\.machine).sorted() == [0, 1, 2, 3])
-        #expect(zip(restarts, restarts.dropFirst()).allSatisfy { $1.at - $0.at >= .seconds(60) })
+        #expect(restarts.sorted() == [0, 1, 2, 3])
         #expect(entries(CertificateRenewal.key, in: world).count == 4)
     }
 

@@ -12,7 +12,7 @@ struct NodeLogTests {
         var options = SimulationOptions(
             seed: 3, machines: 5, policy: BootstrapPolicy(voterLimit: 5, servers: 3))
         options.keepsLogs = true
-        // Each grant spans several messages, so the planner holds partial grants in between.
+        // Each grant spans several messages, so the coordinator holds partial grants in between.
         options.grantBytes = 2_500
         let world = Simulation(options: options)
         world.run(until: world.now + .seconds(120)) { $0.clusterMembers == (3, 2) }

@@ -14,24 +14,20 @@ extension APIClient {
 
     package func leaveCluster() async throws -> ClusterStatusModel {
         var status = try await ask(LeaveCluster())
-        let end = ContinuousClock.now + Self.leaveLimit
-        // A node that reports no findings counts as working while it leaves.
-        let reportsLeave = !status.cluster.works
-        while status.cluster.phase != .none {
-            if reportsLeave, status.cluster.works {
+        var limit = WaitLimit(Self.leaveLimit)
+        try await ProgressPrinter(show: printError).printUntilDone(
+            fix:
+                "the node keeps trying; run `edgevpn-swift doctor` to see the cause, or `edgevpn-swift cluster rejoin` to cancel the leave"
+        ) {
+            status = try await ask(ShowCluster())
+            guard status.cluster.phase != .none else { return ProgressModel(state: .done) }
+            guard !status.cluster.works else {
                 throw CommandFailure.operating(
                     "the leave was canceled by `cluster rejoin` or by a restart of the node",
                     fix: "to leave the cluster, run this command again")
             }
-            guard ContinuousClock.now < end else {
-                throw CommandFailure.operating(
-                    "this machine has not left the cluster yet: "
-                        + "\(status.cluster.reason ?? "no server responds")",
-                    fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause, or "
-                        + "`edgevpn-swift cluster rejoin` to cancel the leave")
-            }
-            try await Task.sleep(for: .milliseconds(500))
-            status = try await ask(ShowCluster())
+            return limit.progress(
+                status.cluster, failure: "this machine has not left the cluster yet")
         }
         return try await waitForLeaseHandover(status)
     }
@@ -59,34 +55,31 @@ extension APIClient {
 
     package func rejoinCluster() async throws -> ClusterStatusModel {
         var status = try await ask(RejoinCluster())
-        let start = ContinuousClock.now
-        var progress = RejoinProgress()
-        while !status.cluster.works {
-            let elapsed = ContinuousClock.now - start
-            if let line = try progress.observe(status.cluster, after: elapsed) { printError(line) }
-            guard elapsed < Self.rejoinLimit else {
-                throw CommandFailure.operating(
-                    "this machine has not rejoined yet: \(status.cluster.reason ?? "no reason")",
-                    fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause")
-            }
-            try await Task.sleep(for: .milliseconds(500))
+        var limit = WaitLimit(Self.rejoinLimit)
+        var rejoin = RejoinProgress()
+        try await ProgressPrinter(show: printError).printUntilDone(
+            fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause"
+        ) {
             status = try await ask(ShowCluster())
+            guard !status.cluster.works else { return ProgressModel(state: .done) }
+            var progress = limit.progress(
+                status.cluster, failure: "this machine has not rejoined yet")
+            progress.waitingFor = try rejoin.observe(status.cluster)
+            return progress
         }
         return status
     }
 
     package func removeFromCluster(_ machine: String) async throws -> RemoveMachine.Answer {
         let removed = try await ask(RemoveMachine(machine))
-        let end = ContinuousClock.now + Self.removeLimit
-        while try await isListed(removed.name) {
-            guard ContinuousClock.now < end else {
-                let reason = try await ask(ShowCluster()).cluster.reason
-                throw CommandFailure.operating(
-                    "\(removed.name) has not been removed yet: "
-                        + "\(reason ?? "no reason reported")",
-                    fix: "check `edgevpn-swift cluster status`, then run this command again")
-            }
-            try await Task.sleep(for: .milliseconds(500))
+        var limit = WaitLimit(Self.removeLimit)
+        try await ProgressPrinter(show: printError).printUntilDone(
+            fix: "check `edgevpn-swift cluster status`, then run this command again"
+        ) {
+            guard try await isListed(removed.name) else { return ProgressModel(state: .done) }
+            return limit.progress(
+                try await ask(ShowCluster()).cluster,
+                failure: "\(removed.name) has not been removed yet")
         }
         return removed
     }
@@ -104,5 +97,24 @@ extension APIClient {
             }
             throw error
         }
+    }
+}
+
+/// Ends the wait for a change that has no progress of its own. A drain does not count, because a
+/// disruption budget may hold it for any time.
+private struct WaitLimit {
+    private let limit: Duration
+    private var start: ContinuousClock.Instant = .now
+
+    init(_ limit: Duration) { self.limit = limit }
+
+    mutating func progress(_ cluster: ClusterModel, failure: String) -> ProgressModel {
+        if cluster.isDraining == true { start = .now }
+        let reason = cluster.reason.flatMap { $0.isEmpty ? nil : $0 }
+        guard ContinuousClock.now - start >= limit else {
+            return ProgressModel(state: .running, waitingFor: reason)
+        }
+        return ProgressModel(
+            state: .failed, problem: "\(failure): \(reason ?? "no reason reported")")
     }
 }

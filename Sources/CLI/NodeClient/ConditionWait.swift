@@ -94,6 +94,15 @@ package struct ConditionWait {
         return try obstacle(in: status)
     }
 
+    /// A machine without a datastore, such as a CI job, waits until it can use the cluster.
+    private static func obstacle(outside cluster: ClusterModel) -> String? {
+        guard cluster.serversResponding ?? 0 > 0 else {
+            return
+                "this node runs without a cluster (--cluster none), and has reached no server of one"
+        }
+        return cluster.findings?.first { $0.level == .outage }?.text
+    }
+
     private static let missingEntry = "the entry does not exist"
 
     /// Returns what keeps `status` from meeting the condition, or `nil` if nothing does.
@@ -129,12 +138,11 @@ package struct ConditionWait {
         case .cluster:
             let cluster = status.cluster
             if cluster.works { return nil }
-            if cluster.phase == .none {
+            guard cluster.hasLeft != true else {
                 throw .operating(
-                    "this node runs without a cluster (--cluster none), or has left it",
-                    fix: "if it has left, run `edgevpn-swift cluster rejoin`; otherwise, run "
-                        + "`edgevpn-swift cluster explain` for the next step")
+                    "this machine has left the cluster", fix: "run `edgevpn-swift cluster rejoin`")
             }
+            if cluster.phase == .none { return Self.obstacle(outside: cluster) }
             if let outage = cluster.findings?.first(where: { $0.level == .outage }) {
                 return outage.text
             }

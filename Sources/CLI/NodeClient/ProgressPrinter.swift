@@ -13,24 +13,37 @@ package func absolutePath(_ path: String, option: String) throws -> String {
     return real
 }
 
-/// Prints the steps of a long-running operation as they complete.
+/// Follows a long-running operation, and prints its steps and what it waits for.
 package struct ProgressPrinter {
-    private let isSilent: Bool
+    /// Most waits are part of a normal step, and end before this.
+    private static let quietPeriod: Duration = .seconds(3)
 
-    package init(isSilent: Bool) { self.isSilent = isSilent }
+    private let step: (String) -> Void
+    private let wait: (String) -> Void
+
+    package init(isSilent: Bool) {
+        step = { if !isSilent { writeLine($0) } }
+        wait = printError
+    }
+
+    /// - Parameter show: prints a line of any kind.
+    package init(show: @escaping (String) -> Void) { (step, wait) = (show, show) }
 
     /// - Parameter fix: the advice to print on failure.
     /// - Parameter ask: fetches the current state.
     /// - Returns: the final state.
+    @discardableResult
     package func printUntilDone(
-        _ begun: ProgressModel, fix: String, _ ask: () async throws -> ProgressModel
+        _ begun: ProgressModel = ProgressModel(state: .running), fix: String,
+        _ ask: () async throws -> ProgressModel
     ) async throws -> ProgressModel {
+        for effect in begun.effects ?? [] { wait(effect.printable) }
         var state = begun
         var shown = 0
+        var reason: (text: String?, since: ContinuousClock.Instant) = (nil, .now)
+        var shownReason: String?
         while true {
-            if !isSilent {
-                for step in state.steps.dropFirst(shown) { writeLine(step.printable) }
-            }
+            for line in state.steps.dropFirst(shown) { step(line.printable) }
             shown = max(shown, state.steps.count)
             switch state.state {
             case .running: break
@@ -42,6 +55,12 @@ package struct ProgressPrinter {
                     "the node restarted during the operation",
                     fix: "the node resumes or rolls back automatically; check "
                         + "`edgevpn-swift cluster status`")
+            }
+            if state.waitingFor != reason.text { reason = (state.waitingFor, .now) }
+            if let text = reason.text, text != shownReason, .now - reason.since >= Self.quietPeriod
+            {
+                wait("still waiting: \(text.printable)")
+                shownReason = text
             }
             try await Task.sleep(for: .milliseconds(500))
             state = try await ask()

@@ -232,6 +232,8 @@ package struct ClusterView: Hashable, Sendable {
     package var reason: String
     /// Whether the address is in a certificate, after which it must not change.
     package var isAddressFixed: Bool
+    /// Whether this machine evicts its pods before it leaves or rejoins.
+    package var isDraining: Bool = false
     /// The findings, most severe first. The caller, which knows peer liveness, fills them in.
     package var findings: [Diagnostic] = []
 

@@ -38,6 +38,7 @@ extension APIRoutes {
         PublishRecord.self,
         PutEntry.self,
         ReadBackup.self,
+        RebootMachine.self,
         RejoinCluster.self,
         ReloadConfig.self,
         RemoveExposedPort.self,

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Executes the cluster planner's commands on this machine. The CLI injects the real executor; a
+/// Executes the cluster coordinator's commands on this machine. The CLI injects the real executor; a
 /// node without a datastore uses ``NoOpExecutor``.
 package protocol HostCommandExecutor: Sendable {
     /// Returns immediately. The result goes to ``NodeRuntime/report(_:)``.

@@ -53,6 +53,7 @@ package final class ClusterExecutor: Sendable {
     private let settings: Settings
     /// Set by the executor's thread when it starts.
     private let etcd: Mutex<LocalEtcd?> = Mutex(nil)
+    private let clients: Mutex<[DatastoreRole: KubernetesClient]> = Mutex([:])
     /// `state-dir/cluster`
     package let directory: String
     let report: @Sendable (HostReport) -> Void
@@ -79,6 +80,10 @@ package final class ClusterExecutor: Sendable {
             }
             let local = host.driver.etcd
             etcd.withLock { $0 = local }
+            for role in [DatastoreRole.server, .agent] {
+                let client = host.driver.kubernetes(role)
+                clients.withLock { $0[role] = client }
+            }
             host.run(rollback)
         }
     }
@@ -99,6 +104,15 @@ package final class ClusterExecutor: Sendable {
         var local = etcd.withLock { $0 }
         local?.interrupt = -1
         local?.moveLeadership(from: nil, settings)
+    }
+
+    /// A client for use on other threads.
+    func kubernetes(_ role: DatastoreRole) throws(HostFailure) -> KubernetesClient {
+        guard var client = clients.withLock({ $0[role] }) else {
+            throw HostFailure("this datastore is not Kubernetes")
+        }
+        client.interrupt = -1
+        return client
     }
 
     /// Shuts down gracefully and waits for completion. A datastore that is bound to the daemon

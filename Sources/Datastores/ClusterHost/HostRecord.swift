@@ -47,13 +47,19 @@ struct HostRecord: Equatable {
     /// READY.
     var renewed: Bytes32?
 
+    /// The name of the Node that this machine has inherited.
+    var inheritedName: String?
+
     var identity: HostIdentity {
         HostIdentity(name: name, node: node, ipv4: address, ipv6: ipv6, dnsName: dnsName)
     }
 
     private var optionalLines: String {
-        [("settings", settings), ("renewed", renewed)]
-            .map { name, hash in hash.map { "\n\(name)=\($0)" } ?? "" }.joined()
+        [
+            ("settings", settings?.description), ("renewed", renewed?.description),
+            ("inherited", inheritedName),
+        ]
+        .map { name, value in value.map { "\n\(name)=\($0)" } ?? "" }.joined()
     }
 
     /// The record as human-readable `key=value` lines.
@@ -136,5 +142,6 @@ struct HostRecord: Equatable {
         self.endpoints = endpoints.compactMap { $0 }
         settings = certified
         renewed = hash("renewed")
+        inheritedName = fields["inherited"].map(String.init)
     }
 }

@@ -112,7 +112,8 @@ extension Node {
                 }
                 cluster.stepCoordinator(.fact(owner: key.owner, key: key.key, value: nil), &context)
             }
-        case .clusterFact(let key, let value):
+        case .clusterFact(let key):
+            guard let value = context.takeFact(key) else { return }
             records.publish(bucket: LedgerBucket.cluster, key: key, value: value, &context)
             if key == ClusterFactKey.members { cluster.recordServers(records, &context) }
         case .bootstrapChosen:

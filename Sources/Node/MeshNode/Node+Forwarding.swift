@@ -51,7 +51,7 @@ extension Node {
     /// Selects the next hops of the Services and of the Kubernetes API.
     mutating func routeServices() {
         let (machines, now) = (machines, context.now.boot)
-        services.route(besides: guests.book, machines, reachability.paths, at: now)
+        services.route(besides: guests.book, cluster, machines, reachability.paths, at: now)
         cluster.routeAPI(machines, reachability.paths, at: now)
         let hops = Array(services.nextHops.values) + [cluster.api.nextHop].compactMap { $0 }
         let hasPeers = !services.anycastRoutes.isEmpty || cluster.api.route?.isLocal == false

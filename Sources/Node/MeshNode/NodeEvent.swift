@@ -63,7 +63,7 @@ enum NodeEvent: Sendable {
     /// An entry was removed from the ledger without a tombstone.
     case entryErased(LedgerKey)
     /// Publish a value in the ledger's `cluster` bucket.
-    case clusterFact(key: String, value: [UInt8])
+    case clusterFact(key: String)
     /// The owner chose a cluster or appointed a machine, so entries that were rejected may count now.
     case bootstrapChosen
     case voterRoleGained

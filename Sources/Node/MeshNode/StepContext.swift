@@ -11,6 +11,7 @@ package struct StepContext: Sendable {
     var random: SeededGenerator
     var revisions = Revisions()
     private var outputs: [StepOutput] = []
+    private var facts: [String: [UInt8]] = [:]
     /// Drop counters by reason.
     private(set) var drops: [String: UInt64] = [:]
     /// Control bytes sent, by message type. `PathFinder` counts its own.
@@ -26,6 +27,15 @@ package struct StepContext: Sendable {
 
     /// Queues an event for the handlers in Node+Events.
     mutating func emit(_ event: NodeEvent) { outputs.append(.event(event)) }
+
+    /// Queues a write to the ledger bucket `cluster`. Events are handled depth first, so an earlier
+    /// event can cause a later write to the same key. Only the last value is written.
+    mutating func publishFact(_ key: String, _ value: [UInt8]) {
+        facts[key] = value
+        emit(.clusterFact(key: key))
+    }
+
+    mutating func takeFact(_ key: String) -> [UInt8]? { facts.removeValue(forKey: key) }
 
     mutating func log(_ level: LogLevel, _ text: String) { act(.log(level, text)) }
 

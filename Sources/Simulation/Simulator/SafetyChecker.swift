@@ -136,7 +136,7 @@ final class SafetyChecker: SimulationPart {
         case .inspect, .extendDeadline, .stop, .setAside, .adopt, .makeRequest, .startJoined,
             .startAgent,
             .restartExisting, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
-            .acceptSecret:
+            .acceptSecret, .step:
             break
         }
     }

@@ -147,6 +147,7 @@ package struct SimulatedDatastores {
                 random: &random)
         case .extendDeadline, .shareSecret, .acceptSecret:
             return nil
+        case .step(let step): return self[node].take(step)
         case .moveLeader(let move):
             if case .server(let cluster) = data, !rejectsLeaderMoves, !isOutdated(node),
                 let address = leader(of: cluster)?.ipv4, move.from.contains(address)
@@ -175,6 +176,7 @@ package struct SimulatedDatastores {
                 violations.append("\(node.short) stops being an agent, although no server can join")
             }
             (self[node].pause, self[node].hasOutdatedToken) = (nil, false)
+            self[node].machine.cordon = .none
             (self[node].isDamaged, self[node].isStartRecorded) = (false, false)
             data = .none
             isRunning = false
@@ -201,6 +203,7 @@ package struct SimulatedDatastores {
             let report = observe(data)
             guard case .observed(var found) = report else { return report }
             self[node].servers = found.members.filter(\.isStarted).compactMap(\.ipv4)
+            found.own = self[node].machine
             found.rejectsServerToken = self[node].hasOutdatedToken
             if self[node].isDamaged { self[node].probesUntilDamageIsFound -= 1 }
             if case .server(let cluster) = data {

@@ -94,6 +94,7 @@ final class SimulatedMachine {
         settings.dhtMode = .off
         settings.mapsPorts = false
         settings.clusterKind = token.policy == nil ? .none : .etcd
+
         settings.clusterRole = role
         address = SocketAddress(ip: .v4(0xC0A8_0001 + UInt32(index)), port: 41_641)
         disk = SimulatedDisk(identitySeed: identitySeed)

@@ -84,6 +84,7 @@ package final class Simulation {
                 role: index >= options.machines - options.agents ? .agent : .auto,
                 usesLocalDiscovery: options.usesLocalDiscovery)
             machines.append(machine)
+            machine.settings.clusterKind.isKubernetes = options.hasPods
             if options.usesDHT { machine.settings.dhtMode = .private }
             if options.usesPublicDHT { machine.settings.dhtMode = .public }
             if options.startsWithStoredKeys { machine.identityOrigin = .stored }

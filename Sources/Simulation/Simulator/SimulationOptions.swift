@@ -73,6 +73,8 @@ package struct SimulationOptions: Sendable {
     package var tracesPaths = false
     /// Whether every node writes its bootstrap log.
     package var keepsLogs = false
+    /// Whether the datastore is Kubernetes, so that machines are drained.
+    package var hasPods: Bool = false
     /// The minimum size of datastore grants. Real grants span several messages.
     package var grantBytes = 0
 

@@ -14,13 +14,13 @@ struct RejoinProgressTests {
         return try JSONDecoder().decode(ClusterModel.self, from: Data(json.utf8))
     }
 
-    @Test("A slow rejoin prints each cause once")
-    func printsCauses() throws {
+    @Test("A rejoin waits for a lost quorum first, and otherwise for the node's own reason")
+    func namesCauses() throws {
         var progress = RejoinProgress()
-        let lines = try [(1, true), (6, true), (7, true), (8, false)].map { seconds, hasQuorum in
-            try progress.observe(cluster("joining", hasQuorum: hasQuorum), after: .seconds(seconds))
+        let causes = try [true, false].map {
+            try progress.observe(cluster("joining", hasQuorum: $0))
         }
-        #expect(lines == [nil, "still waiting: no response", nil, "still waiting: no quorum"])
+        #expect(causes == ["no response", "no quorum"])
     }
 
     @Test("The command fails when the node returns to its own data without a quorum")
@@ -28,8 +28,8 @@ struct RejoinProgressTests {
         var progress = RejoinProgress()
         let member = try cluster("joined", hasQuorum: false)
         // A server of a history without a quorum begins like this.
-        _ = try progress.observe(member, after: .zero)
-        _ = try progress.observe(cluster("joining"), after: .seconds(1))
-        #expect(throws: CommandFailure.self) { try progress.observe(member, after: .seconds(41)) }
+        _ = try progress.observe(member)
+        _ = try progress.observe(cluster("joining"))
+        #expect(throws: CommandFailure.self) { try progress.observe(member) }
     }
 }

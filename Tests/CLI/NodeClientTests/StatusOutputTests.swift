@@ -171,11 +171,16 @@ struct StatusOutputTests {
         #expect(rejected.last?.contains("edgevpn-swift admit aaaaaaaa") == true)
     }
 
-    @Test("wait-for cluster fails at once only on a node that runs no cluster")
+    @Test("wait-for cluster fails at once only on a machine that has left the cluster")
     func waitForWithoutCluster() throws {
         let wait = try ConditionWait("cluster", timeout: 0)
         let model = try status([])
-        #expect(throws: (any Error).self) { try wait.obstacle(in: model) }
+        #expect(try wait.obstacle(in: model)?.contains("has reached no server") == true)
+        #expect(
+            try wait.obstacle(in: status([], cluster: #""phase": "none", "serversResponding": 1"#))
+                == nil)
+        let left = try status([], cluster: #""phase": "none", "hasLeft": true"#)
+        #expect(throws: (any Error).self) { try wait.obstacle(in: left) }
         #expect(try ConditionWait("peers:1", timeout: 0).obstacle(in: model) != nil)
         for phase in ["refused", "waiting", "claiming", "starting", "joining", "fenced", "alarm"] {
             #expect(try wait.obstacle(in: status([], cluster: #""phase": "\#(phase)""#)) != nil)

@@ -90,6 +90,7 @@ struct CoordinatorTests {
         #expect(mesh.run(for: .seconds(120)) { $0.isComplete(servers: 1, agents: 1) })
         #expect(mesh.view(1).role == .agent)
         // A node with role `none` still learns the members from the published facts.
+        mesh.run(for: mesh.longestDelay) { _ in false }
         #expect(mesh.view(2).phase == .none)
         #expect(mesh.view(2).members.map { $0.name } == [mesh.name(0)])
         #expect(mesh.view(2).agents.map { $0.name } == [mesh.name(1)])

@@ -150,6 +150,7 @@ extension SimulatedMesh {
                     isHealthy: true, members: members, agents: listsClients ? [] : store.agents,
                     clients: listsClients ? clients : []))
         case .moveLeader: return .leaderMoved
+        case .step: return .stepTaken(obstacle: nil)
         case .shareSecret(let recipients):
             guard let secret = hosts[index].rotatedSecret else { return nil }
             for recipient in recipients {

@@ -351,6 +351,8 @@ struct SimulatedMesh {
             apply(to) { $0.receive(message, from: sender, &$1) }
         case .commandEnds(let index, let life): endCommand(index, life: life)
         case .fact(let key, let value, let owner, let to):
+            // The ledger never replaces an entry with an older one.
+            guard facts[owner]?[key] ?? value == value else { break }
             let id = node(owner)
             apply(to) {
                 $0.factChanged(owner: id, key: key, value: value, &$1)

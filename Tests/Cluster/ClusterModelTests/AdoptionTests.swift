@@ -31,7 +31,7 @@ struct AdoptionTests {
             ],
             annotations: ["example.com/rack": "7", "k3s.io/internal-ip": "10.1.0.1"],
             taints: ["gpu", "node.kubernetes.io/unreachable"])
-        let saved = try #require(NodeMetadata(of: old))
+        let saved = NodeMetadata(of: old)
         #expect(saved.additions(to: old) == nil)
         let new = try node(
             "a", uid: "bb", labels: ["tier": "new"], taints: ["node.kubernetes.io/not-ready"])
@@ -39,8 +39,8 @@ struct AdoptionTests {
         #expect(added.labels == ["disk": "ssd", "node-role.kubernetes.io/worker": "true"])
         #expect(added.annotations == ["example.com/rack": "7"])
         #expect(added.taints.map(\.key) == ["node.kubernetes.io/not-ready", "gpu"])
-        #expect(NodeMetadata(of: try node("b", labels: ["kubernetes.io/os": "linux"])) == nil)
-        #expect(NodeMetadata(of: try node("c", isCordoned: true))?.isCordoned == true)
+        #expect(NodeMetadata(of: try node("b", labels: ["kubernetes.io/os": "linux"])).isEmpty)
+        #expect(NodeMetadata(of: try node("c", isCordoned: true)).isCordoned)
     }
 
     @Test(

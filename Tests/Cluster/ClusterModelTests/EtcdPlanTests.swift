@@ -211,7 +211,8 @@ struct CodingTests {
                     try JoinMessage(decoding: Array(bytes[..<count]))
                 }
             }
-            #expect(try JoinMessage(decoding: bytes + [9, 9]) == message, "a later field")
+            // After a request, the first byte has flags, of which this sets only unknown ones.
+            #expect(try JoinMessage(decoding: bytes + [8, 9]) == message, "a later field")
         }
     }
 

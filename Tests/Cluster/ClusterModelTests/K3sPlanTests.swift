@@ -103,10 +103,14 @@ struct K3sPlanTests {
         expected.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
         expected.zone = ZoneLabel(
             try JSONDecoder().decode(KubernetesMetadata.self, from: Data(#"{"name": "a"}"#.utf8)))
+        expected.cordon = NodeCordon(
+            try JSONDecoder().decode(KubernetesNode.self, from: Data(json.utf8)))
+        #expect(expected.cordon?.state(age: 0) == OwnMachine.Cordon.none)
         #expect(try decode(json) == expected)
         var minimal = DatastoreNode(
             id: 1, name: "a", ipv4: nil, isServer: false, isVoter: false, isReady: false)
         minimal.zone = expected.zone
+        minimal.cordon = expected.cordon
         #expect(try decode(#"{"metadata": {"name": "a", "uid": "1"}}"#) == minimal)
         #expect(try decode(#"{"metadata": {"name": "a", "uid": "zz"}}"#) == nil)
     }

@@ -49,7 +49,7 @@ struct ZoneLabelTests {
 
     @Test("A recreated Node gets its zone back, unless it has a newer one")
     func recreatedNode() throws {
-        let saved = try #require(NodeMetadata(of: try node(zone: "old", written: "old")))
+        let saved = NodeMetadata(of: try node(zone: "old", written: "old"))
         let bare = try node(zone: nil, written: nil, site: nil, uid: "b")
         #expect(saved.additions(to: bare)?.labels == [ZoneLabel.key: "old"])
         #expect(saved.additions(to: bare)?.annotations == [ZoneLabel.annotation: "old"])
@@ -57,7 +57,7 @@ struct ZoneLabelTests {
             let added = saved.additions(to: try node(zone: "new", written: written, uid: "b"))
             #expect(added?.labels == [:] && added?.annotations == [:])
         }
-        let chosen = try #require(NodeMetadata(of: try node(zone: "chosen", written: "old")))
+        let chosen = NodeMetadata(of: try node(zone: "chosen", written: "old"))
         let labeled = try node(zone: "new", written: "new", uid: "b")
         #expect(chosen.additions(to: labeled)?.labels == [ZoneLabel.key: "chosen"])
         let foreign = try node(zone: "foreign", written: "new", uid: "b")

@@ -176,6 +176,9 @@ extension DocumentedRoute {
                 ReviewChange.self, "reviewChange",
                 "Show whether an admin command may change the cluster now",
                 "Pings the servers first, and changes nothing."),
+            Self(
+                RebootMachine.self, "rebootMachine", "Queue or cancel a reboot of this machine",
+                "The machine waits for its turn, and drains its pods first."),
             Self(LeaveCluster.self, "leaveCluster", "Start removing this machine from the cluster"),
             Self(
                 RejoinCluster.self, "rejoinCluster",

@@ -15,12 +15,13 @@ struct RemoteAccessTests {
         "GET /metrics", "GET /v1/metrics", "GET /v1/status", "GET /v1/peers", "GET /v1/doctor",
         "GET /v1/config", "POST /v1/ping", "GET /v1/cluster", "GET /v1/cluster/upkeep",
         "GET /v1/cluster/snapshots", "GET /v1/access", ShowServerMove.route.description,
+        "GET /v1/cluster/upgrade",
     ]
     private static let writable: Set<String> = readable.union([
         "POST /v1/config", "POST /v1/config/reload", "POST /v1/logs", "POST /v1/cluster/leave",
         "POST /v1/cluster/rejoin", "POST /v1/config/plan", "POST /v1/cluster/snapshots",
         RemoveMachine.route.description, PlanDeparture.route.description,
-        MoveServers.route.description,
+        MoveServers.route.description, "POST /v1/cluster/reboot", "POST /v1/cluster/upgrade",
     ])
 
     private let world = Simulation(options: SimulationOptions(seed: 1, machines: 6))

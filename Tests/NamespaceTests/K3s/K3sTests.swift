@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test("A reimaged server rejoins under its old hostname with a new identity")
+    @Test("A reimaged server rejoins with a new identity, and inherits its Node")
     func reimagedServerRejoinsWithSameHostname() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             try await cluster.start(cluster.lab.inRandomOrder(cluster.nodes))
@@ -92,8 +92,7 @@ import Testing
             #expect(after[2].node.id != old)
             #expect(Set(after.map(\.cluster.founder)) == Set(before.map(\.cluster.founder)))
             let names = try await cluster.nodes[0].kubernetesNodes().keys
-            #expect(names.count == 3 && names.contains { $0 == "n3-\(after[2].node.id.prefix(6))" })
-            #expect(!names.contains { $0 == "n3-\(old.prefix(6))" }, "\(names)")
+            #expect(names.count == 3 && names.contains("n3-\(old.prefix(6))"), "\(names)")
 
             try await cluster.leave(machine)
             try await cluster.expectForeignClusterAlarm(on: machine)

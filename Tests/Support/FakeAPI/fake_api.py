@@ -102,7 +102,9 @@ def respond(method, url, body):
     if "/pods" in url.path:
         return pods(method, url.path, parse_qs(url.query), body)
     if "/configmaps" in url.path:
-        return join_lock(method, body)
+        if "edgevpn-swift-joining" in url.path + body:
+            return join_lock(method, body)
+        return 404 if method == "GET" else 200, {}
     if url.path.endswith("/secrets"):
         return 200, {"metadata": {}, "items": None}
     return 200 if url.path == "/readyz" else 404, {}

@@ -35,6 +35,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Backups have stopped or are damaged ({{ $labels.code }}). Run `edgevpn-swift doctor` on a server.
+      - alert: EdgeVPNServiceDown
+        expr: max by (job, code) (edgevpn_doctor_findings{code=~"service-down|volume-without-node"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: An application has no running pod ({{ $labels.code }}). Run `edgevpn-swift doctor` on a server.
       - alert: EdgeVPNCertificateExpiring
         expr: min by (job, kind) (edgevpn_cluster_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 15m
@@ -51,7 +57,7 @@ groups:
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
       - alert: EdgeVPNDoctorProblem
-        expr: edgevpn_doctor_findings{level="problem", code!~"backup-.*"} > 0
+        expr: edgevpn_doctor_findings{level="problem", code!~"backup-.*|service-down|volume-without-node"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:

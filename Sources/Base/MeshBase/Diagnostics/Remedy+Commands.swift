@@ -22,6 +22,7 @@ extension Remedy {
         case logs(matching: String?)
         case showGuest(String), addGuest(String), removeGuest(String)
         case closePort(String)
+        case cancelReboots
         case explain, adopt, leave, cancelLeave, resume, upgrade, listSnapshots, saveSnapshot
 
         var words: String {
@@ -46,6 +47,7 @@ extension Remedy {
             case .adopt: "cluster adopt"
             case .leave: "cluster leave"
             case .cancelLeave: "cluster rejoin"
+            case .cancelReboots: "cluster reboot --cancel --on all"
             case .resume: "cluster resume"
             case .upgrade: "cluster upgrade --k3s FILE"
             case .listSnapshots: "cluster snapshot list"

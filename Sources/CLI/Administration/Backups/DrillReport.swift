@@ -1,3 +1,4 @@
+import ClusterModel
 import ClusterHost
 import Glibc
 import LinuxIO
@@ -13,7 +14,10 @@ package struct DrillReport: Encodable, Sendable {
     /// Whether the token was checked too.
     private let sufficesForRebuild: Bool
 
-    private enum CodingKeys: CodingKey { case load, sufficesForRebuild }
+    /// `nil` if the snapshot could not be searched.
+    private let localVolumes: [LocalVolume]?
+
+    private enum CodingKeys: CodingKey { case load, sufficesForRebuild, localVolumes }
 
     package struct Checks {
         let loadsSnapshot: Bool
@@ -31,7 +35,17 @@ package struct DrillReport: Encodable, Sendable {
         if checks.checksToken { try Self.requireToken(of: backup.header.meshID, in: keys.tokens()) }
         summary = backup.summary
         sufficesForRebuild = checks.checksToken
-        load = checks.loadsSnapshot ? try Self.load(backup, at: path) : nil
+        var found = checks.loadsSnapshot ? try Self.load(backup, at: path, startsEtcd: true) : nil
+        var volumes: [LocalVolume]? = found?.localVolumes ?? []
+        if found == nil, summary.datastore != DatastoreKind.etcd.name {
+            // The backup is authentic, also where there is no space to unpack it.
+            volumes = (try? Self.load(backup, at: path, startsEtcd: false)).map {
+                $0.localVolumes ?? []
+            }
+        }
+        found?.localVolumes = nil
+        load = found
+        localVolumes = volumes
     }
 
     /// Verifies a temporary copy of the backup that `save` writes to a path. The keys must also
@@ -71,9 +85,12 @@ package struct DrillReport: Encodable, Sendable {
     private static var scratch: String { directories(in: "TMPDIR").first ?? "/var/tmp" }
 
     /// Loads the backup into a temporary etcd. A signal terminates the process after the cleanup.
-    private static func load(_ backup: OpenedBackup, at path: String) throws -> LoadedSnapshot {
-        let drill = BackupDrill(
+    private static func load(_ backup: OpenedBackup, at path: String, startsEtcd: Bool) throws
+        -> LoadedSnapshot
+    {
+        var drill = BackupDrill(
             in: scratch, searchPath: directories(in: "PATH") + ChildProcess.searchPath)
+        drill.startsEtcd = startsEtcd
         Interruption.watch()
         defer {
             // This thread blocks signals, so raising one again would not end the process.
@@ -99,16 +116,36 @@ package struct DrillReport: Encodable, Sendable {
         try summary.encode(to: encoder)
         var container = encoder.container(keyedBy: CodingKeys.self)
         try container.encodeIfPresent(load, forKey: .load)
+        if localVolumes?.isEmpty == false {
+            try container.encode(localVolumes, forKey: .localVolumes)
+        }
         if sufficesForRebuild { try container.encode(true, forKey: .sufficesForRebuild) }
     }
 
     package var text: String {
         let verdict =
             sufficesForRebuild
-            ? "The owner key, the token and this backup suffice for a rebuild."
+            ? "The owner key, the token and this backup "
+                + (localVolumes == []
+                    ? "suffice for a rebuild."
+                    : "rebuild the cluster, but not the files in its volumes.")
             : "A rebuild also needs the token. To check your copy, add --token-file FILE."
-        return [summary.text, load.map(Self.text), verdict].compactMap(\.self)
+        return [summary.text, load.map(Self.text), volumeText, verdict].compactMap(\.self)
             .joined(separator: "\n")
+    }
+
+    private var volumeText: String? {
+        guard let localVolumes else {
+            return
+                "The backup holds no files of volumes. To list those, make space in TMPDIR or /var/tmp."
+        }
+        guard !localVolumes.isEmpty else { return nil }
+        let lines = localVolumes.map {
+            "  \($0.claim) on \($0.node)\($0.path.map { " in \($0)" } ?? "")".printable
+        }
+        return
+            (["A rebuild lacks the files of these local volumes, so back them up separately:"]
+            + lines).joined(separator: "\n")
     }
 
     private static func text(of load: LoadedSnapshot) -> String {

@@ -1,3 +1,4 @@
+import NodeClient
 import AdminLog
 import HTTPAPI
 import MeshBase
@@ -9,8 +10,6 @@ import ProcessSupport
 extension AdminSession {
     /// Enough for a slow first start of Kubernetes.
     private static let stepLimit: Duration = .seconds(600)
-    /// Most obstacles are part of a normal step, and end before this.
-    private static let quietPeriod: Duration = .seconds(45)
 
     package func scale(to count: Int) async throws -> AdminOutcome {
         guard key.id == state.owner else { throw CommandFailure(.notOwner) }
@@ -47,8 +46,10 @@ extension AdminSession {
         let resume = "the nodes continue by themselves, and the same command shows their progress"
         var servers = plan.servers
         var lastStep = ContinuousClock.now
-        var shown: Set<String> = []
-        while true {
+        var progress = ProgressModel(state: .running)
+        try await ProgressPrinter(show: prompt.show).printUntilDone(
+            fix: "run `edgevpn-swift doctor`; \(resume)"
+        ) {
             guard let latest = try? await client.ask(PlanScaling(servers: plan.after)) else {
                 throw CommandFailure.operating("the node has stopped responding", fix: resume)
             }
@@ -58,31 +59,29 @@ extension AdminSession {
                     fix: "check `edgevpn-swift audit`")
             }
             if latest.plan.servers != servers, !latest.plan.servers.isEmpty {
-                for name in latest.plan.servers where !servers.contains(name) {
-                    prompt.show("\(name) is a server")
+                progress.steps += latest.plan.servers.filter { !servers.contains($0) }.map {
+                    "\($0) is a server"
                 }
-                for name in servers where !latest.plan.servers.contains(name) {
-                    prompt.show("\(name) is no longer a server")
+                progress.steps += servers.filter { !latest.plan.servers.contains($0) }.map {
+                    "\($0) is no longer a server"
                 }
                 servers = latest.plan.servers
                 lastStep = .now
             }
             // With enough machines, only the servers' own report ends the scaling.
             let isOver = servers.count < plan.after ? latest.isSettled : !latest.isScaling
-            if isOver, (plan.reachable...plan.after).contains(servers.count) { return servers }
-
-            let cause = latest.waitingFor?.text ?? "no machine has become available as a server"
-            let waited = ContinuousClock.now - lastStep
-            guard waited < Self.stepLimit else {
-                throw CommandFailure.operating(
-                    "the scaling makes no progress: \(cause)",
-                    fix: "run `edgevpn-swift doctor`; \(resume)")
+            progress.waitingFor = latest.waitingFor?.text
+            if isOver, (plan.reachable...plan.after).contains(servers.count) {
+                progress.state = .done
+            } else if ContinuousClock.now - lastStep >= Self.stepLimit {
+                progress.state = .failed
+                progress.problem =
+                    "the scaling makes no progress: "
+                    + (progress.waitingFor ?? "no machine has become available as a server")
             }
-            if waited > Self.quietPeriod, latest.waitingFor != nil, shown.insert(cause).inserted {
-                prompt.show("still waiting: \(cause)")
-            }
-            try await Task.sleep(for: .milliseconds(500))
+            return progress
         }
+        return servers
     }
 }
 
@@ -112,9 +111,13 @@ extension ScalingPlanModel {
             "\($0.hostname): becomes \($0.role == "server" ? "a server" : "an agent")"
         }
         let method =
-            "one machine at a time stops any pods, moves its data to a backup directory and rejoins"
+            "one machine at a time evicts any pods, moves its data to a backup directory and rejoins"
+        let secrets =
+            "a previous server deletes the cluster's keys, but has known them, and its renamed data has the cluster's contents"
         return ["number of servers: \(before) -> \(after)"] + steps
             + (steps.isEmpty ? [] : [method])
+            + (pods ?? []).map(\.printable)
+            + (changes.contains { $0.role != "server" } ? [secrets] : [])
     }
 
     fileprivate var result: String {

@@ -6,7 +6,9 @@ import ProcessSupport
 package enum ClusterText {
     package static let environmentUsage = #"eval "$(edgevpn-swift cluster env)""#
 
-    package static func status(_ status: ClusterStatusModel, isEtcd: Bool) -> String {
+    package static func status(
+        _ status: ClusterStatusModel, services: [ServiceModel] = [], isEtcd: Bool
+    ) -> String {
         let cluster = status.cluster
         let name = { (id: String) in
             status.hostnames[id].map { "\($0) (\(shortID(id)))" } ?? shortID(id)
@@ -20,18 +22,13 @@ package enum ClusterText {
             rows.append(["reason", reason])
         }
         rows += findingRows(findings).map { [$0.label, $0.text] }
-        if let policy = status.policy { rows.append(["policy", policy]) }
         if let role = cluster.role { rows.append(["role", role]) }
-        if let generation = cluster.generation {
-            rows.append(["generation", "\(generation)"])
-        }
-        if let founder = cluster.founder { rows.append(["founder", name(founder)]) }
-        if let voters = cluster.voters {
-            let quorum = cluster.quorum.map { " (\($0) must agree)" } ?? ""
-            rows.append(["voters", list(voters) + quorum])
-        }
         if let members = cluster.members { rows.append(["members", list(members)]) }
         if let agents = cluster.agents { rows.append(["agents", list(agents)]) }
+        rows += services.map { ["service", $0.summary] }
+        rows += (cluster.changes ?? []).map {
+            ["change", "\($0.change) of \($0.hostname), \($0.phase): \($0.waitingFor)"]
+        }
         for site in cluster.sites ?? [] {
             let names = site.machines.map { status.hostnames[$0] ?? shortID($0) }.sorted()
             rows.append(["site", "\(site.name): \(names.joined(separator: ", "))"])
@@ -43,6 +40,13 @@ package enum ClusterText {
             rows.append(["endpoints", endpoints.joined(separator: ", ")])
         }
         if isEtcd { rows.append(["etcdctl", "configure it with `\(environmentUsage)`"]) }
+        if let policy = status.policy { rows.append(["policy", policy]) }
+        if let generation = cluster.generation { rows.append(["generation", "\(generation)"]) }
+        if let founder = cluster.founder { rows.append(["founder", name(founder)]) }
+        if let voters = cluster.voters {
+            let quorum = cluster.quorum.map { " (\($0) must agree)" } ?? ""
+            rows.append(["voters", list(voters) + quorum])
+        }
         for decision in status.certificates {
             rows.append([
                 decision.register,

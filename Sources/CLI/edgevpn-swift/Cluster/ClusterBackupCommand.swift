@@ -71,9 +71,9 @@ extension ClusterCommand {
                     --token-file. The token is checked only if you pass it.
 
                     With a file, the command needs neither a running node nor root, and changes \
-                    nothing. Without one, it verifies what `cluster backup save` would write. With \
-                    --load, it unpacks the backup into a private directory in TMPDIR or /var/tmp, \
-                    and deletes that directory afterward.
+                    nothing. Without one, it verifies what `cluster backup save` would write. For \
+                    --load, and to list the local volumes of Kubernetes, it unpacks the backup into a \
+                    private directory in TMPDIR or /var/tmp, and deletes that directory afterward.
                     """)
 
             @Argument(help: "The backup. (default: the node's newest)")

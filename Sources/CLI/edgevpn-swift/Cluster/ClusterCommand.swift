@@ -18,7 +18,9 @@ struct ClusterCommand: AsyncParsableCommand {
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
             Rejoin.self, Remove.self, Move.self, Scale.self, Snapshot.self, Backup.self,
             Restore.self,
-            Adopt.self, UndoAdoption.self, Appoint.self, Upgrade.self, Pause.self, Resume.self,
+            Adopt.self, UndoAdoption.self, Appoint.self, Upgrade.self, ClusterRebootCommand.self,
+            Pause.self,
+            Resume.self,
             Env.self,
             Kubeconfig.self,
             Credential.self, MayStart.self,
@@ -27,7 +29,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status",
-            abstract: "Show the cluster's phase, founder, members and bootstrap certificates.")
+            abstract: "Show the cluster's machines, Services, planned changes and bootstrap.")
 
         @OptionGroup var targets: TargetOptions
         @OptionGroup var node: APIOptions
@@ -47,10 +49,14 @@ struct ClusterCommand: AsyncParsableCommand {
                     }
                 }
             }
-            let status = try await (fleet?.single ?? node.client()).ask(ShowCluster())
+            let client = try fleet?.single ?? node.client()
+            let status = try await client.ask(ShowCluster())
+            let services = output.json ? nil : try await client.ask(ShowStatus()).services
             let isEtcd =
                 output.json || fleet != nil ? false : (try? await node.ask(ShowEtcdClient())) != nil
-            try output.show(status, isProse: true) { ClusterText.status(status, isEtcd: isEtcd) }
+            try output.show(status, isProse: true) {
+                ClusterText.status(status, services: services ?? [], isEtcd: isEtcd)
+            }
         }
 
     }

@@ -85,7 +85,7 @@ extension ClusterCommand {
                 full access to the cluster.
 
                 On any other machine with a kubectl grant, the kubeconfig holds no secret, and \
-                kubectl uses the identity of that machine.
+                kubectl uses the identity of that machine. The command waits up to a minute for a server.
                 """)
 
         @Option(help: ArgumentHelp("Use this state directory.", valueName: "dir"))
@@ -99,6 +99,9 @@ extension ClusterCommand {
 
         @OptionGroup var node: APIOptions
 
+        /// For a node that has just started, as in a CI job.
+        private static let waitSeconds: Int = 60
+
         func run() async throws {
             var state = stateDir
             if state == nil, node.isExplicit {
@@ -110,10 +113,14 @@ extension ClusterCommand {
             }
             let directory = try clusterDirectory(state)
             if !isServer(directory: directory),
-                let cluster = try? await node.ask(ShowCluster()).cluster, cluster.role != "server",
-                cluster.members?.isEmpty == false
+                let known = try? await node.ask(ShowCluster()).cluster
             {
-                return try await Credential.printKubeconfig(node)
+                if known.hasLeft != true, !known.works {
+                    try await ConditionWait("cluster", timeout: Self.waitSeconds).run(node.client())
+                }
+                if try await node.ask(ShowCluster()).cluster.role != "server" {
+                    return try await Credential.printKubeconfig(node)
+                }
             }
             let source = KubeconfigSource(in: directory)
             let k3s = K3sDirectories(configDirectory: k3sConfigDir).settings

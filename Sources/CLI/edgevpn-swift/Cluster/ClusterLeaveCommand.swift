@@ -11,7 +11,7 @@ extension ClusterCommand {
             commandName: "leave",
             abstract: "Remove this machine from the cluster.",
             discussion: """
-                One of the remaining servers removes this machine from the datastore. This \
+                This machine evicts its pods, and a server removes it from the datastore. The \
                 machine then stops its datastore and renames the data. It stays in the mesh. If \
                 the remaining servers would have no quorum, the command changes nothing and exits \
                 with status 3. To cancel a pending leave, or to join the cluster again later, run \

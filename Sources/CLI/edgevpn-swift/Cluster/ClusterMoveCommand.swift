@@ -10,8 +10,8 @@ extension ClusterCommand {
             abstract: "Move the server role to another machine without losing the quorum.",
             discussion: """
                 Run this command on any server. The agent first joins as an extra server. The \
-                previous server then leaves and rejoins as an agent. Both machines move their data \
-                to a backup directory and stop their pods. If the cluster depends on one site or \
+                previous server then leaves and rejoins as an agent. Both machines evict their pods \
+                and move their data to a backup directory. If the cluster depends on one site or \
                 relay, `doctor` prints the moves to make.
                 """)
 

@@ -10,7 +10,7 @@ extension ClusterCommand {
             abstract: "Change the number of servers. Requires the owner key.",
             discussion: """
                 Run this command on any member while all servers are healthy. One machine at a \
-                time stops its pods, moves its data to a backup directory and rejoins in its new \
+                time evicts its pods, moves its data to a backup directory and rejoins in its new \
                 role. The nodes continue if you interrupt the command.
 
                 Examples:

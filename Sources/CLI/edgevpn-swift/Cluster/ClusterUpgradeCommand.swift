@@ -1,3 +1,4 @@
+import ProcessSupport
 import ArgumentParser
 import NodeClient
 import Operations
@@ -9,8 +10,9 @@ extension ClusterCommand {
             abstract: "Upgrade K3s on all machines, one at a time (experimental).",
             discussion: """
                 Copy the new K3s binary to the same path on every machine, then run this command \
-                on a server. Each machine makes a private copy and verifies its hash before it runs \
-                the copy. Servers are upgraded first, each while all servers are ready. The upgrade \
+                on a server, or select one with --on. Each machine makes a private copy and verifies its hash before it runs \
+                the copy. Servers are upgraded first, each while all servers are ready, \
+                and after the pods that can move have left it. The upgrade \
                 stops at the first machine that does not become ready. The previous binary is kept \
                 as k3s.previous, and this server first takes a snapshot.
 
@@ -31,15 +33,19 @@ extension ClusterCommand {
         )
         var anyVersion = false
 
-        @OptionGroup var node: APIOptions
+        @OptionGroup var node: MachineOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             // The snapshot is taken before the response.
-            let client = try node.client(timeout: .seconds(600))
-            let begun = try await client.ask(
-                UpgradeCluster(
-                    file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
+            let client = try await node.client(timeout: .seconds(600))
+            guard node.on == nil || file.hasPrefix("/") else {
+                throw CommandFailure.usageError(
+                    "--k3s", "another machine needs an absolute path",
+                    fix: "specify the path that the file has there")
+            }
+            let path = node.on == nil ? try absolutePath(file, option: "--k3s") : file
+            let begun = try await client.ask(UpgradeCluster(file: path, anyVersion: anyVersion))
             let result = try await ProgressPrinter(isSilent: output.json).printUntilDone(
                 begun,
                 fix:

@@ -131,6 +131,8 @@ extension AdmissionQueue {
             preference: preference,
             serverLimit: members.mesh.wantedServers, replaces: request.replaces,
             cluster: cluster)
+        admission.acceptsNodeName = request.acceptsNodeName
+        admission.hasUniqueHostname = members.mesh.hasUniqueHostname(peer, at: context.now.boot)
         for predecessor in peer.predecessors {
             let names = members.datastoreNames(of: predecessor)
             admission.predecessors.formUnion(names)

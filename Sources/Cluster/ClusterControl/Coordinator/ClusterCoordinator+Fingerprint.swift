@@ -40,6 +40,8 @@ extension ClusterCoordinator {
             print.mix(scaling.due)
             for voter in scaling.leaseVoters.sorted() { print.mix(voter) }
         }
+        print.mix(mesh.turnFacts, \.encoded)
+        print.mix(planner.drain?.dueAt)
         if let sponsor = lifecycle.sponsor { print.mix(sponsor) }
         if let since = lifecycle.admissions.slotHeldSince { print.mix(since) }
         if let move = lifecycle.move {
@@ -251,6 +253,7 @@ extension HostCommand {
         case .shareSecret: 16
         case .acceptSecret: 17
         case .adopt: 18
+        case .step: 19
         }
     }
 }

@@ -61,7 +61,14 @@ extension ClusterCoordinator {
     package var readyServers: [NodeID] { members.readyServers }
 
     /// This node's view of the cluster, for status output.
-    package var view: ClusterView { lifecycle.view(mesh: mesh) }
+    package var view: ClusterView {
+        var view = lifecycle.view(mesh: mesh)
+        view.isDraining = lifecycle.stage.awaitsDrain
+        if view.isDraining, let obstacle = planner.drain?.obstacle, !obstacle.isEmpty {
+            view.reason += ": \(obstacle)"
+        }
+        return view
+    }
 
     /// Whether `node` is known to be a datastore member at `address`.
     package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
@@ -93,7 +100,8 @@ extension ClusterCoordinator {
         if case .inspecting = lifecycle.stage, lifecycle.pending == nil {
             return lifecycle.notBefore ?? .zero
         }
-        let roleChange = lifecycle.pending == nil ? scaling.due : nil
-        return earlier(lifecycle.deadline(mesh: mesh), earlier(joinProgress.due, roleChange))
+        let step = lifecycle.pending == nil ? planner.deadline(lifecycle.stage) : nil
+        return earlier(
+            earlier(lifecycle.deadline(mesh: mesh), joinProgress.due), earlier(scaling.due, step))
     }
 }

@@ -18,19 +18,22 @@ import NetAddress
 ///
 /// The coordinator only connects its parts, each of which owns its state: ``MeshView``, ``Lifecycle``
 /// with its ``AdmissionQueue`` and ``ObservedDatastore``, ``HealthMonitor``, ``JoinProgress``,
-/// ``PromotionTimer``, ``ScalingProgress``, ``LeaderHandover``, ``RaftPortGate`` and ``FactPublisher``.
+/// ``Planner``, ``PromotionTimer``, ``ScalingProgress``, ``LeaderHandover``, ``RaftPortGate`` and
+/// ``FactPublisher``.
 ///
 /// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
 /// is certified: only `running` servers of the certified cluster serve requests and publish facts.
 package struct ClusterCoordinator: Sendable {
-    private(set) var mesh: MeshView
+    var mesh: MeshView
     var lifecycle = Lifecycle()
     private(set) var health = HealthMonitor()
-    private(set) var promotion = PromotionTimer()
+    var planner: Planner = Planner()
+    var roleRequest: RoleRequest?
+    var promotion = PromotionTimer()
     var scaling = ScalingProgress()
     private(set) var joinProgress = JoinProgress()
     private(set) var handover = LeaderHandover()
-    private(set) var publisher = FactPublisher()
+    var publisher = FactPublisher()
     private(set) var raftPort: RaftPortGate = RaftPortGate()
 
     package init(configuration: ClusterConfiguration) {
@@ -176,10 +179,7 @@ package struct ClusterCoordinator: Sendable {
                 lifecycle.admissions.handleHandover(
                     nonce, of: nodes, from: sender, members: members, pending: pending, &context)
             case .handedOver(let nonce): handover.finish(nonce, from: sender, at: now.boot)
-            case .changeRole(let role):
-                lifecycle.changeRole(
-                    to: role, for: sender, mesh: mesh, roster(at: now.boot), at: now,
-                    random: &context.random)
+            case .changeRole(let role): requestRole(role, from: sender, at: now.boot)
             case .secret(let sealed):
                 lifecycle.handleSecret(sealed, from: sender, mesh: mesh, &context)
             }
@@ -218,7 +218,8 @@ package struct ClusterCoordinator: Sendable {
     /// Starts to leave. `cluster status` shows the progress.
     package mutating func leave(_ context: inout ClusterContext) throws(Obstacle) {
         try lifecycle.leave(
-            roster(revoked: mesh.revoked, at: context.now.boot), at: context.now,
+            roster(revoked: mesh.revoked, at: context.now.boot), drains: members.runsPods,
+            at: context.now,
             random: &context.random)
         publisher.publishNotReady(mesh: mesh, isLeaving: true, &context)
         step(&context)
@@ -251,6 +252,11 @@ package struct ClusterCoordinator: Sendable {
         let now = context.now
         health.note(report)
         raftPort.note(report)
+        if case .step(let step) = lifecycle.pending?.command {
+            planner.finish(step, with: report, at: now.boot)
+            // The next probe shows the Node without its cordon.
+            if step == .uncordon { lifecycle.observed.noteChange(at: now.boot) }
+        }
         if case .moveLeader(let move) = lifecycle.pending?.command,
             case .revocation(let requester, let nonce) = move.cause
         {
@@ -304,15 +310,14 @@ package struct ClusterCoordinator: Sendable {
         mesh.isDiscovering = !mesh.hasRun(for: ClusterTiming.discoveryPeriod, at: now.boot)
         let wasAlarmed = lifecycle.stage.isAlarmed
         if let due = lifecycle.move?.deadline, due <= now.boot {
-            lifecycle.advanceMove(mesh: mesh, roster(at: now.boot), &context)
+            advanceMove(&context)
         }
         lifecycle.advance(mesh: mesh, &context)
         if lifecycle.stage.isAlarmed, !wasAlarmed {
             publisher.publishNotReady(mesh: mesh, &context)
         }
         mesh.confirmedList = members.confirmedList
-        promoteIfDue(&context)
-        scale(&context)
+        plan(&context)
         // Retract a "ready" fact that this run has not confirmed, and a departure that has ended.
         let isLeaving = if case .leaving = lifecycle.stage { true } else { false }
         if let fact = mesh.roleFacts[configuration.node], !members.isServing,
@@ -331,66 +336,6 @@ package struct ClusterCoordinator: Sendable {
             if role != nil { promotion.finish() }
             publisher.publish(status, role: role, mesh: mesh, &context)
         }
-    }
-
-    private mutating func promoteIfDue(_ context: inout ClusterContext) {
-        let isListed = members.isAgentListedAsVoter
-        let isCandidate = isListed || isPromotionCandidate(at: context.now.boot)
-        let isSuccessor =
-            isListed || isCandidate && members.slotSuccessors.contains(configuration.node)
-        guard
-            promotion.update(
-                isCandidate: isCandidate, isIdle: lifecycle.pending == nil,
-                isSuccessor: isSuccessor, at: context.now.boot)
-        else { return }
-        beginPromotion(&context)
-    }
-
-    private mutating func scale(_ context: inout ClusterContext) {
-        let now = context.now
-        guard mesh.serverTarget != nil || scaling.due != nil else { return }
-        if mesh.isScaling, members.isTargetReportedReached {
-            mesh.reachedTarget = mesh.serverTarget
-        }
-        let next =
-            members.mayTakeScalingStep(at: now.boot) ? roster(at: now.boot).scalingStep : nil
-        if next == .done, members.isReadyServer { mesh.reachedTarget = mesh.serverTarget }
-        let role: DatastoreRole = lifecycle.stage.role == .server ? .agent : .server
-        let isSelected =
-            next == .change(RoleChange(configuration.node, to: role))
-            && lifecycle.move?.state != .running
-        if scaling.update(isSelected: isSelected, isIdle: lifecycle.pending == nil, at: now.boot) {
-            if role == .server {
-                beginPromotion(&context)
-            } else {
-                lifecycle.beginDemotion(
-                    because: "an operator ran `cluster scale`", mesh: mesh, at: now,
-                    random: &context.random
-                )
-                lifecycle.advance(mesh: mesh, &context)
-            }
-        }
-        scaling.finishIfSettled(members)
-        if let fact = scaling.fact(members) { publisher.publish(fact, mesh: mesh, &context) }
-    }
-
-    private mutating func beginPromotion(_ context: inout ClusterContext) {
-        promotion.begin()
-        publisher.publishNotReady(mesh: mesh, &context)
-        let reason = "this agent is being promoted to server"
-        lifecycle.enter(
-            .archivingData(generation: mesh.bootstrapping.generation, .order(reason)),
-            at: context.now)
-        lifecycle.advance(mesh: mesh, &context)
-    }
-
-    private func isPromotionCandidate(at now: BootInstant) -> Bool {
-        guard case .running(let cluster, .agent) = lifecycle.stage, configuration.role != .agent,
-            mesh.bootstrapping.readyCluster == cluster, lifecycle.observed.last != nil,
-            // Cheap check first: this runs on every input, and the roster scans all machines.
-            members.knownMembers.count < wantedServers
-        else { return false }
-        return roster(at: now).agentPromotion == .promotionCandidate(configuration.node)
     }
 
     /// Whether this former agent is joining as a server, by promotion or by `cluster move`.

@@ -20,6 +20,8 @@ package enum ClusterInput: Hashable, Sendable {
     case serverTarget(ServerTarget?)
     case leaseVoters([NodeID])
     case evidence(RosterEvidence)
+    /// Asks for a turn, or ends or cancels that request.
+    case request(PlannedChange, isWanted: Bool)
     case timeout
 }
 
@@ -93,6 +95,9 @@ extension ClusterCoordinator {
             timeout(&context)
         case .evidence(let evidence):
             evidenceChanged(evidence, &context)
+        case .request(let change, let isWanted):
+            planner.request(change, isWanted: isWanted)
+            timeout(&context)
         case .retry:
             lifecycle.notBefore = nil
             timeout(&context)

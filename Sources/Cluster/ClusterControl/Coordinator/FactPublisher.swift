@@ -53,6 +53,16 @@ struct FactPublisher: Sendable {
         publish(key, fact.encoded, &context)
     }
 
+    /// A server always has this fact, which shows that it grants turns. An idle agent needs none.
+    mutating func publish(
+        _ fact: TurnFact, isServer: Bool, mesh: MeshView, _ context: inout ClusterContext
+    ) {
+        let key = ClusterFactKey.turn
+        let stored = mesh.turnFacts[mesh.configuration.node] ?? (isServer ? nil : TurnFact())
+        guard published[key] != nil || stored != fact else { return }
+        publish(key, fact.encoded, &context)
+    }
+
     /// Publishes that this machine has a datastore that the mesh did not bootstrap.
     mutating func publishConflict(_ caHash: Bytes32, _ context: inout ClusterContext) {
         publish(ClusterFactKey.conflict, caHash.bytes, &context)

@@ -11,10 +11,10 @@ struct PromotionTimer: Sendable {
 
     /// Returns whether the promotion is due, because this agent has been the candidate for long enough.
     mutating func update(
-        isCandidate: Bool, isIdle: Bool, isSuccessor: Bool, at now: BootInstant
+        isCandidate: Bool, isSuccessor: Bool, at now: BootInstant
     ) -> Bool {
         candidateSince = isCandidate ? candidateSince ?? now : nil
-        guard isIdle, let candidateSince else { return false }
+        guard let candidateSince else { return false }
         let delay = isSuccessor ? ClusterTiming.successionDelay : ClusterTiming.promotionDelay
         return now - candidateSince >= delay
     }

@@ -100,6 +100,7 @@ struct HealthMonitor: Sendable {
             {
                 machines[id]?.data = .differs
             }
+            machines[id]?.wasRecentlyOnline = mesh.mayBeBooting(id, .stopped, at: now)
             machines[id]?.hasJustFailed = mesh.hasJustFailed(id, at: now)
             machines[id]?.isListedAsAgent = !peer.deniedRoles.contains(.agent)
             machines[id]?.rejectsServerToken = fact?.rejectsServerToken ?? false
@@ -144,6 +145,10 @@ struct HealthMonitor: Sendable {
         roster.isUpgrading = mesh.maintenance.upgraders.contains {
             mesh.peers[$0]?.isPresent == true
         }
+        roster.isRestoring = mesh.maintenance.stoppers.contains {
+            mesh.peers[$0]?.isPresent == true
+        }
+        roster.turns = mesh.turnFacts
         roster.revoked = revoked
         roster.forgotten = mesh.forgotten
         roster.detail = lifecycle.lastError.text

@@ -51,9 +51,10 @@ extension Lifecycle {
         }
         if let target = attempt.target, let sendAt = attempt.sendAt, sendAt <= now.boot {
             attempt.sendAt = now.boot + ClusterTiming.requestInterval
-            let request = JoinRequest(
+            var request = JoinRequest(
                 nonce: attempt.nonce, cluster: attempt.cluster, preference: mesh.configuration.role,
                 replaces: attempt.replaces, signingRequest: attempt.signingRequest ?? [])
+            request.acceptsNodeName = mesh.configuration.kind.inheritsNodes
             context.act(.send(to: target, JoinMessage.request(request).encoded))
         }
     }

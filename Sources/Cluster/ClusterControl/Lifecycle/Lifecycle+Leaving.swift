@@ -17,6 +17,9 @@ struct LeaveAttempt: Hashable, Sendable {
     /// Whether the operator gives up this machine's history, so that the servers of another may respond.
     var acceptsOtherHistory: Bool = false
 
+    /// Whether this machine still has to evict its pods.
+    var awaitsDrain: Bool = false
+
     /// After a reset, the old cluster is gone and no removal is needed.
     func needsRemoval(mesh: MeshView) -> Bool {
         !isRemoved && mesh.bootstrapping.generation <= cluster.generation
@@ -28,7 +31,7 @@ struct LeaveAttempt: Hashable, Sendable {
 /// datastore keeps running, and `cluster rejoin` or a restart of the node cancels the leave.
 extension Lifecycle {
     /// Starts to leave. `cluster status` shows the progress.
-    mutating func leave(_ roster: Roster, at now: Now, random: inout SeededGenerator)
+    mutating func leave(_ roster: Roster, drains: Bool, at now: Now, random: inout SeededGenerator)
         throws(Obstacle)
     {
         if stage.isLeavingPermanently { return }
@@ -37,15 +40,28 @@ extension Lifecycle {
         enter(
             .leaving(
                 LeaveAttempt(
-                    cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount))),
+                    cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount),
+                    awaitsDrain: drains)),
             at: now)
+    }
+
+    mutating func finishDrain(mesh: MeshView, _ context: inout ClusterContext) {
+        guard case .leaving(var departure) = stage, departure.awaitsDrain, pending == nil else {
+            return
+        }
+        if let grounds = departure.rejoinGrounds {
+            return beginRejoin(departure.cluster, departure.role, grounds, &context)
+        }
+        departure.awaitsDrain = false
+        enter(.leaving(departure), at: context.now)
+        advance(mesh: mesh, &context)
     }
 
     mutating func advanceLeaving(
         _ current: LeaveAttempt, mesh: MeshView, _ context: inout ClusterContext
     ) {
         let now = context.now
-        guard pending == nil, notBefore == nil else { return }
+        guard pending == nil, notBefore == nil, !current.awaitsDrain else { return }
         guard current.needsRemoval(mesh: mesh) else {
             let generation = current.cluster.generation
             if let grounds = current.rejoinGrounds {

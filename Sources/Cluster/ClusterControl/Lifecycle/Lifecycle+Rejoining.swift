@@ -3,7 +3,7 @@ import MeshBase
 
 /// Replacing this machine's data with a fresh copy from the other servers.
 ///
-/// 1. The datastore on this machine stops.
+/// 1. This machine evicts its pods, if its datastore works. The datastore then stops.
 /// 2. Another server removes this machine, as for `cluster leave`. The removal needs a quorum, so it
 ///    proves that the cluster works without the data on this machine.
 /// 3. Only then is the data renamed, and the machine joins as a new member.
@@ -17,9 +17,16 @@ extension Lifecycle {
             ?? membershipWithoutRecord(mesh).map({ ($0.cluster, $0.role) })
         {
             if let obstacle = roster.obstacle(to: .rejoin) { throw obstacle }
-            return beginRejoin(cluster, role, grounds, &context)
+            guard members(in: mesh).runsPods else {
+                return beginRejoin(cluster, role, grounds, &context)
+            }
+            let departure = LeaveAttempt(
+                cluster: cluster, role: role, nonce: [], rejoinGrounds: grounds, awaitsDrain: true)
+            return enter(.leaving(departure), at: context.now)
         }
         switch stage {
+        case .leaving(let departure) where departure.awaitsDrain && departure.rejoinGrounds != nil:
+            break
         case .leaving(let departure) where stage.isLeavingPermanently:
             if departure.needsRemoval(mesh: mesh) {
                 // If a removal is under way after all, this machine detects it and joins again.

@@ -73,7 +73,7 @@ extension Lifecycle {
         case .retired: enter(.retired, at: now)
         case .failed(let reason):
             handleFailure(reason, at: now, random: &context.random)
-        case .exited, .leaderMoved, .secretSealed, .stillStarting: break
+        case .exited, .stepTaken, .leaderMoved, .secretSealed, .stillStarting: break
         }
         return false
     }
@@ -186,7 +186,7 @@ extension HostReport {
         case (.evict(let ordered), .evicted(let memberID)): memberID == ordered
         case (.expel(let leaver, let nonce, _), .expelled(let node, let answered)):
             node == leaver.node && answered == nonce
-        case (.retire, .retired), (.moveLeader, .leaderMoved): true
+        case (.retire, .retired), (.moveLeader, .leaderMoved), (.step, .stepTaken): true
         case (_, .failed): true
         default: false
         }

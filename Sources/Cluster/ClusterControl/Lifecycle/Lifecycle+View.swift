@@ -55,6 +55,7 @@ extension Lifecycle {
             case .paused: "the datastore is stopped"
             case .running: runningReason(mesh)
             case .archivingData(_, let grounds): grounds.reason
+            case .leaving where stage.awaitsDrain: "draining this machine"
             case .leaving(let departure) where departure.rejoinGrounds != nil:
                 "rejoining: waiting for a server to remove the previous member"
             case .leaving(let departure):

@@ -6,6 +6,8 @@ import MeshBase
 struct AnnouncedMaintenance: Sendable {
     /// The nodes that have published an upgrade that is not over; the ledger bounds the count.
     private(set) var upgraders: Set<NodeID> = []
+    /// The nodes that are stopping the servers for a restore.
+    private(set) var stoppers: Set<NodeID> = []
     /// The nodes whose last restore request is for a completed restore.
     private var restorers: Set<NodeID> = []
     private var lastStep: (server: NodeID, at: BootInstant)?
@@ -22,10 +24,15 @@ struct AnnouncedMaintenance: Sendable {
         if key == ClusterUpgradeRequest.key {
             let request = value.flatMap { try? ClusterUpgradeRequest(decoding: $0) }
             upgraders.remove(server)
-            if let request, request.phase != .over { upgraders.insert(server) }
+            guard let request, request.phase != .over else {
+                if lastStep?.server == server { lastStep = nil }
+                return
+            }
+            upgraders.insert(server)
         }
         if key == RestoreKey.order {
             let phase = value.flatMap { try? ClusterRestoreRequest(decoding: $0) }?.phase
+            if phase == .stop { stoppers.insert(server) } else { stoppers.remove(server) }
             let wasComplete = restorers.remove(server) != nil
             if phase == .restored { restorers.insert(server) }
             // The operator has discarded the restored history, so no datastore restarts for it.

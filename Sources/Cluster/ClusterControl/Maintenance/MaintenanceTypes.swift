@@ -63,6 +63,7 @@ package struct MaintenanceProgress: Hashable, Sendable {
 
     package var state: State
     package var steps: [String]
+    package var waitingFor: String?
 }
 
 /// An output of ``RestoreCoordinator``, ``UpgradeCoordinator`` or ``UpgradeParticipant``.
@@ -84,6 +85,8 @@ package struct MaintenanceView: Sendable {
     let cluster: ClusterView
     let now: BootInstant
     package var roster: Roster
+    /// The change that this machine may make now.
+    package var granted: PlannedChange?
     /// These two include this node.
     package var hostnames: [NodeID: String] = [:]
     package var addresses: [NodeID: IPAddress] = [:]

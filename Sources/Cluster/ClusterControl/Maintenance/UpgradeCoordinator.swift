@@ -66,7 +66,7 @@ package struct UpgradeCoordinator: Sendable {
             case .done: .done
             case .failed(let reason): .failed(reason)
             }
-        return MaintenanceProgress(state: state, steps: run.lines)
+        return MaintenanceProgress(state: state, steps: run.lines, waitingFor: run.waitingFor)
     }
 
     /// Accepts the operator's command for validation, which ends with a `reply` action.
@@ -118,14 +118,23 @@ package struct UpgradeCoordinator: Sendable {
         case .running(var request):
             let responses = view.decoded(
                 ClusterUpgradeResponse.key, ClusterUpgradeResponse.init(decoding:))
-            let inputs = UpgradeRun.View(
+            var inputs = UpgradeRun.View(
                 answers: responses, obstacle: view.roster.obstacle(to: .restart(.server)),
                 holdsLease: lease == .held)
+            let plan = ChangePlan(view.roster)
+            if let entry = plan.entries.first(where: { $0.node == request.target }),
+                view.isReachable(entry.node)
+            {
+                let isPending =
+                    entry.turn.change != .upgrade
+                    || [.queued, .draining].contains(entry.turn.phase)
+                inputs.turns[entry.node] = (plan.reason(for: entry), isPending)
+            }
             guard let next = run?.advance(inputs, at: view.now) else { return }
             request.phase = next.phase
             request.target = next.target ?? NodeID(.zero)
             actions.append(.publish(key: ClusterUpgradeRequest.key, value: request.encoded))
-            if next.phase == .over { stage = .idle }
+            stage = next.phase == .over ? .idle : .running(request)
         }
     }
 

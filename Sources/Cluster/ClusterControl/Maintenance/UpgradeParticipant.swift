@@ -5,8 +5,8 @@ import NetAddress
 /// A state machine without I/O that executes the requests of an upgrade on each machine.
 ///
 ///     check:     verify the sender -> verify the file
-///     replace:   verify the sender -> read the Node -> install -> restart -> publish the version
-///                -> wait until the Node has the new version
+///     replace:   verify the sender -> wait for the planner -> read the Node -> install -> restart
+///                -> publish the version -> wait until the Node has the new version
 ///     not ready: put the previous binary back -> restart -> publish the version -> fail
 ///
 /// A new request ends the wait, so that a rollback does not wait for a K3s that cannot start.
@@ -14,6 +14,9 @@ package struct UpgradeParticipant: Sendable {
     /// A request in progress.
     private struct Job: Sendable {
         var request: ClusterUpgradeRequest
+        var owner: NodeID
+        /// Whether the planner has yet to allow the replacement.
+        var awaitsTurn: Bool
         /// A Node that was not ready before, for example without a network plugin, need not become so.
         var wasReady: Bool = false
         var previous: K3sVersion?
@@ -41,6 +44,9 @@ package struct UpgradeParticipant: Sendable {
     package var deadline: BootInstant? {
         pending == nil && (hasOpenRequests || job != nil) ? checkAt : nil
     }
+
+    /// What the caller must request of the planner.
+    package var change: PlannedChange? { job?.request.phase == .replace ? .upgrade : nil }
 
     /// Call when an entry in the ledger bucket `cluster` has changed.
     package mutating func entryChanged(key: String) {
@@ -81,12 +87,27 @@ package struct UpgradeParticipant: Sendable {
             guard let request = requests[owner], view.isReachable(owner) else { continue }
             return run(.proveUpgrade(request, owner: owner), into: &actions)
         }
+        if let job, job.awaitsTurn { return awaitTurn(job, view, into: &actions) }
         guard let job, let limit = job.limit else { return }
         if limit <= view.now || view.roster.isCrashLooping {
             giveUp(job, view, into: &actions)
         } else if view.cluster.isServing {
             run(view.cluster.role == .server ? .checkReady : .readKubelet, into: &actions)
         }
+    }
+
+    private mutating func awaitTurn(
+        _ waiting: Job, _ view: MaintenanceView, into actions: inout [MaintenanceAction]
+    ) {
+        let published = view.entries[ClusterUpgradeRequest.key]?[waiting.owner]
+        guard published.flatMap({ try? ClusterUpgradeRequest(decoding: $0) }) == waiting.request,
+            view.isReachable(waiting.owner)
+        else {
+            return respond(.failed, "the upgrade ended before this machine's turn", into: &actions)
+        }
+        guard view.granted == .upgrade else { return }
+        job?.awaitsTurn = false
+        run(.readKubelet, into: &actions)
     }
 
     /// Returns to the previous binary. It never restores the snapshot, because the cluster has
@@ -178,10 +199,11 @@ package struct UpgradeParticipant: Sendable {
         guard isFromServer, openRequests(view)[owner] == request else {
             return continueRound(view, into: &actions)
         }
-        job = Job(request: request)
+        job = Job(request: request, owner: owner, awaitsTurn: request.phase == .replace)
         respond(.working, "", into: &actions)
-        let check = MaintenanceTask.checkBinary(path: request.path, hash: request.hash)
-        run(request.phase == .check ? check : .readKubelet, into: &actions)
+        if request.phase == .check {
+            run(.checkBinary(path: request.path, hash: request.hash), into: &actions)
+        }
     }
 
     private mutating func run(_ task: MaintenanceTask, into actions: inout [MaintenanceAction]) {

@@ -32,11 +32,13 @@ package struct UpgradeRun: Hashable, Sendable {
     }
 
     /// A snapshot of the inputs.
-    package struct View: Hashable, Sendable {
+    package struct View: Sendable {
         package var answers: [NodeID: ClusterUpgradeResponse]
         /// Why no datastore may restart now.
         package var obstacle: Obstacle?
         package var holdsLease: Bool
+        /// Why each machine with a turn waits, and whether it has yet to begin the replacement.
+        package var turns: [NodeID: (reason: String, isPending: Bool)] = [:]
 
         package init(
             answers: [NodeID: ClusterUpgradeResponse], obstacle: Obstacle?, holdsLease: Bool
@@ -51,6 +53,7 @@ package struct UpgradeRun: Hashable, Sendable {
     package let machines: [Machine]
     package private(set) var stage = Stage.checking
     package private(set) var lines: [String] = []
+    package private(set) var waitingFor: String?
     private var since: BootInstant
 
     /// Enough time to read a 70 MB file from a slow SD card.
@@ -75,6 +78,7 @@ package struct UpgradeRun: Hashable, Sendable {
 
     /// - Returns: the request to publish now; `nil` if it is unchanged.
     package mutating func advance(_ view: View, at now: BootInstant) -> Request? {
+        waitingFor = nil
         switch stage {
         case .done, .failed: return nil
         case _ where !view.holdsLease: return fail("lost the lease for this upgrade")
@@ -116,6 +120,7 @@ package struct UpgradeRun: Hashable, Sendable {
             return (.over, nil)
         }
         if let obstacle = view.obstacle {
+            waitingFor = obstacle.text
             guard now - since >= UpgradeRun.readyLimit else { return nil }
             return fail(obstacle.text)
         }
@@ -134,6 +139,9 @@ package struct UpgradeRun: Hashable, Sendable {
         case .failed:
             return fail("\(machine.name): \(answer(machine, .replace, view)?.text ?? "")")
         case .working, nil:
+            waitingFor = view.turns[machine.node]?.reason
+            // Other changes and a drain can take any time, and show their reason.
+            if view.turns[machine.node]?.isPending == true { since = now }
             guard now - since >= UpgradeRun.replaceLimit else { return nil }
             return fail("\(machine.name) did not become ready again")
         }

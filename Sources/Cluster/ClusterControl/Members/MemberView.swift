@@ -41,6 +41,9 @@ struct MemberView {
         return role == .server ? isReadyServer : observed.last?.isHealthy == true
     }
 
+    /// Whether this machine may have pods that it can drain.
+    var runsPods: Bool { mesh.configuration.kind.isKubernetes && isServing }
+
     /// The cluster that a fact must refer to in order to be shown.
     var shownCluster: ClusterIdentity? {
         switch stage {

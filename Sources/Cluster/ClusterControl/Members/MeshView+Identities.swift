@@ -25,6 +25,14 @@ extension MeshView {
             dnsName: "\(peer.dnsLabel).\(configuration.zone)")
     }
 
+    /// Whether no other machine that may be alive has the same hostname.
+    func hasUniqueHostname(_ peer: ClusterPeer, at now: BootInstant) -> Bool {
+        !peers.values.contains {
+            $0.id != peer.id && $0.hostname.lowercased() == peer.hostname.lowercased()
+                && mayBeAlive($0, gracePeriod: ClusterTiming.discoveryPeriod, at: now)
+        }
+    }
+
     var nodesByAddress: [IPAddress: NodeID] {
         Dictionary(
             peers.values.compactMap { peer in peer.ipv4.map { ($0, peer.id) } },

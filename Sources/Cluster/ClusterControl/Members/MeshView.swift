@@ -24,6 +24,9 @@ struct MeshView: Sendable {
     private(set) var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
     private(set) var siteFacts: [NodeID: SiteFact] = [:]
     private(set) var scalingFacts: [NodeID: ScalingFact] = [:]
+    private(set) var turnFacts: [NodeID: TurnFact] = [:]
+    /// Derived from ``turnFacts``, because the node compares it after every event.
+    private(set) var outOfService: Set<NodeID> = []
     /// From the admin log.
     var serverTarget: ServerTarget?
     /// The last target that the cluster is known to have reached.
@@ -77,6 +80,13 @@ struct MeshView: Sendable {
             siteFacts[owner] = try value.map(SiteFact.init(decoding:))
         case ClusterFactKey.scaling:
             scalingFacts[owner] = try value.map(ScalingFact.init(decoding:))
+        case ClusterFactKey.turn:
+            turnFacts[owner] = try value.map(TurnFact.init(decoding:))
+            if turnFacts[owner]?.isOutOfService == true {
+                outOfService.insert(owner)
+            } else {
+                outOfService.remove(owner)
+            }
         case ClusterFactKey.conflict:
             try storeConflict(owner, value, &context)
         default:

@@ -5,14 +5,15 @@ import MeshBase
 ///
 /// 1. The admin log gives every node the ``ServerTarget``, and each confirms it in a ``ScalingFact``.
 /// 2. Every node derives the same ``ScalingStep`` from the published facts.
-/// 3. The machine that the step selects changes its own role, as in a promotion or a move.
+/// 3. The machine that the step selects asks the ``Planner`` for a turn, and changes its own role.
 /// 4. When the servers and the lease voters match the target, the servers publish it as reached.
 ///
 /// The admin log and the ledger hold all that matters, so a restart only causes a delay.
 struct ScalingProgress: Sendable {
     private(set) var leaseVoters: Set<NodeID> = []
-    /// When this machine changes its role, if the step still selects it then.
+    /// When this machine asks for its turn, if the step still selects it then.
     private(set) var due: BootInstant?
+    private var isSelected: Bool = false
     private(set) var isChangingRole: Bool = false
 
     /// Enough time for the facts to reach all nodes, so that they select the same machine.
@@ -20,14 +21,15 @@ struct ScalingProgress: Sendable {
 
     mutating func replaceLeaseVoters(with voters: [NodeID]) { leaseVoters = Set(voters) }
 
-    /// Returns whether this machine's role change starts.
-    mutating func update(isSelected: Bool, isIdle: Bool, at now: BootInstant) -> Bool {
-        due = isSelected ? due ?? now + Self.delay : nil
-        guard let start = due, isIdle, start <= now else { return false }
-        due = nil
-        isChangingRole = true
-        return true
+    /// Returns whether the step has selected this machine for long enough.
+    mutating func update(isSelected selected: Bool, at now: BootInstant) -> Bool {
+        if selected != isSelected { due = selected ? now + Self.delay : nil }
+        if let start = due, start <= now { due = nil }
+        isSelected = selected
+        return selected && due == nil
     }
+
+    mutating func begin() { isChangingRole = true }
 
     /// Ends the role change once this machine works in any role, or has left.
     mutating func finishIfSettled(_ members: MemberView) {

@@ -22,6 +22,7 @@ package struct ServerMoveRun: Hashable, Sendable {
     package var state: State = .running
     /// Progress messages, in order.
     package var steps: [String] = []
+    package private(set) var waitingFor: String?
     private var finished: Int = 0
     private var phase: Phase = .adding
     private var phaseStart: BootInstant
@@ -49,6 +50,14 @@ package struct ServerMoveRun: Hashable, Sendable {
     )? {
         due = now + ClusterTiming.requestInterval
         let (servers, isReady) = (members.votingServers, roster.obstacle(to: .changeRole) == nil)
+        let plan = ChangePlan(roster)
+        waitingFor = plan.roleChangeReason ?? roster.obstacle(to: .changeRole)?.text
+        // Other changes and a drain can take any time, and show their reason.
+        if plan.entries.contains(where: {
+            $0.turn.change.changesRole && [.queued, .draining].contains($0.turn.phase)
+        }) {
+            phaseStart = now
+        }
         while let move = moves.dropFirst(finished).first {
             let (from, to) = (members.hostname(move.from), members.hostname(move.to))
             switch phase {
@@ -71,6 +80,7 @@ package struct ServerMoveRun: Hashable, Sendable {
                 return nil
             }
         }
+        waitingFor = nil
         state = .done(at: now)
         return nil
     }
@@ -98,59 +108,22 @@ extension Lifecycle {
         move = ServerMoveRun(try members(in: mesh).validate(moves, roster), at: now)
     }
 
-    mutating func advanceMove(mesh: MeshView, _ roster: Roster, _ context: inout ClusterContext) {
-        let members = members(in: mesh)
-        guard let (node, role) = move?.advance(members: members, roster, at: context.now.boot)
-        else {
+}
+
+extension ClusterCoordinator {
+    mutating func advanceMove(_ context: inout ClusterContext) {
+        let (now, view) = (context.now.boot, members)
+        let current = roster(at: now)
+        guard let (node, role) = lifecycle.move?.advance(members: view, current, at: now) else {
             return
         }
-        if node == mesh.configuration.node {
-            _ = changeRole(
-                to: role, for: node, mesh: mesh, roster, at: context.now, random: &context.random)
+        if node == configuration.node {
+            _ = requestRole(role, from: node, at: now)
         } else {
             context.act(.send(to: node, JoinMessage.changeRole(role).encoded))
         }
     }
 
-    /// Handles a request for another role, which only a voting server may make.
-    mutating func changeRole(
-        to role: DatastoreRole, for sender: NodeID, mesh: MeshView, _ roster: Roster, at now: Now,
-        random: inout SeededGenerator
-    ) -> ClusterDropReason? {
-        let members = members(in: mesh)
-        let servers = members.votingServers
-        guard servers.contains(sender),
-            mesh.configuration.role != (role == .server ? .agent : .server)
-        else { return .unexpected }
-        if role == .server, stage.role != .server { sponsor = sender }
-        guard case .running(let cluster, let current) = stage, current != role,
-            pending?.command.isProbe ?? true, roster.obstacle(to: .changeRole) == nil
-        else { return nil }
-        let reason = "an operator ran `cluster move` on \(members.hostname(sender))"
-        if role == .server {
-            enter(.archivingData(generation: cluster.generation, .order(reason)), at: now)
-        } else {
-            beginDemotion(because: reason, mesh: mesh, at: now, random: &random)
-        }
-        return nil
-    }
-
-    /// Makes this server rejoin as an agent, if the cluster has too many servers.
-    mutating func beginDemotion(
-        because reason: String, mesh: MeshView, at now: Now, random: inout SeededGenerator
-    ) {
-        guard case .running(let cluster, .server) = stage,
-            members(in: mesh).votingServers.count > mesh.wantedServers
-        else { return }
-        // The member keeps running until its removal, so that it can hand over the leadership.
-        let departure = LeaveAttempt(
-            cluster: cluster, role: .server, nonce: random.bytes(JoinMessage.nonceCount),
-            rejoinGrounds: .order(reason))
-        enter(.leaving(departure), at: now)
-    }
-}
-
-extension ClusterCoordinator {
     /// The last `cluster move` on this node.
     package var serverMove: ServerMoveRun? { lifecycle.move }
 

@@ -92,6 +92,11 @@ extension FindingCode {
         text: "new machines cannot join the cluster, because no machine that voted for its "
             + "bootstrap is still a member",
         remedy: Remedy(.run(.clusterAppoint, on: .thisMachine)))
+    /// A reboot is pending, or a [drain](docs/reference/planned-changes.md#the-drain) waits for a pod.
+    package static let plannedChange = Self(
+        "planned-change", .cluster, .note, remedy: .awaitingTurn)
+    /// A machine has not returned to service after `cluster reboot`, so the other reboots wait.
+    package static let rebootUnfinished = Self("reboot-unfinished", .cluster, .problem)
     /// The cluster has fewer servers than the policy specifies.
     package static let serversMissing = Self("servers-missing", .cluster, .note)
     /// The cluster spans several [sites](docs/reference/sites.md), and has no quorum without one of
@@ -124,6 +129,11 @@ extension Remedy {
     init(waitingBecause reason: String) {
         self.init(.wait(ClusterTiming.bootLimit, because: reason))
     }
+
+    static let awaitingTurn: Remedy = Remedy(
+        waitingBecause:
+            "the planned changes continue one at a time, and `edgevpn-swift cluster status` lists them"
+    )
 
     fileprivate static let awaitingDatastore: Remedy = Remedy(
         waitingBecause: "`edgevpn-swift wait-for cluster` returns when the datastore is ready")

@@ -13,7 +13,7 @@ extension Roster {
         }
         if bootstrapping == .ready, !isAbandoned {
             result += quorumFindings + members.flatMap(memberFindings) + agentFindings
-            result += appointmentFindings + capacityFindings
+            result = ChangePlan(self).completing(result + appointmentFindings + capacityFindings)
         }
         result += joinFindings
         let isLeaving = machines[node]?.isLeaving == true
@@ -322,7 +322,7 @@ extension MachinePresence {
 
 extension JoinObstacle {
     /// The text that follows a machine's name.
-    fileprivate var words: String {
+    var words: String {
         switch self {
         case .none: "has joined the datastore"
         case .noServer: "cannot join the datastore: no ready server is responding"

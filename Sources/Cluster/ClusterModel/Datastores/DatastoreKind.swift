@@ -15,6 +15,8 @@ package struct DatastoreKind: Hashable, Sendable {
     /// The options of `up` that are specific to this datastore.
     package var options: Set<String> = []
     package var isKubernetes = false
+    /// Whether a replacement gets the Node of its predecessor.
+    package var inheritsNodes: Bool = false
     /// Whether the node provides the pod network.
     package var needsPodNetwork: Bool = false
     /// Whether its driver has been tested only against a mock.

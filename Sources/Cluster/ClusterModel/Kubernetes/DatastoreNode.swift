@@ -16,6 +16,9 @@ package struct DatastoreNode: Hashable, Sendable {
     package var isLeaving = false
     /// `nil` for a member that has no Node.
     package var zone: ZoneLabel?
+    package var cordon: NodeCordon?
+    /// The boot in which the kubelet last reported.
+    package var bootID: String?
     /// The Node's `spec.podCIDRs`.
     package var podNetworks: [IPPrefix] = []
     /// Whether this is a control-plane Node on which Calico or Cilium has reported that it runs.
@@ -35,19 +38,20 @@ package struct DatastoreNode: Hashable, Sendable {
     /// The Node's own name, if ``name`` comes from ``nameLabel``.
     package private(set) var adoptedName: String?
 
-    /// An adopted machine's Node keeps its name. This label has the name that it would get now.
+    /// An adopted or inherited Node keeps its name. This label has its machine's name in the datastore.
     package static let nameLabel: String = "edgevpn-swift/name"
 
     /// The name of the Node in the Kubernetes API.
     package var objectName: String { adoptedName ?? name }
 
-    /// Gives adopted Nodes the name in their label. A kubelet sets its own labels, so a name that
+    /// Gives those Nodes the name in their label. A kubelet sets its own labels, so a name that
     /// any other Node has or claims is ignored.
     package static func applyingNameLabels(_ nodes: [DatastoreNode]) -> [DatastoreNode] {
-        let uses = Dictionary(
-            grouping: nodes.map(\.name) + nodes.compactMap(\.labeledName), by: \.self)
+        let uses = Dictionary(grouping: nodes.map { $0.labeledName ?? $0.name }, by: \.self)
         return nodes.map { node in
-            guard let name = node.labeledName, uses[name]?.count == 1 else { return node }
+            guard let name = node.labeledName, name != node.name, uses[name]?.count == 1 else {
+                return node
+            }
             var renamed = node
             renamed.name = name
             renamed.adoptedName = node.name
@@ -118,8 +122,10 @@ package enum MembershipPlan {
             let isAlive = admission.livePredecessors.contains(former.name)
             if !isAlive, !former.isReady { return .remove(former.name) }
             // The mesh and Kubernetes need a while to see that a machine is gone.
-            let mayFreeSlot = admission.preference != .agent && (former.isServer || !isAlive)
-            if mayFreeSlot || former.ipv4 == joiner.ipv4 { return .postpone(.anotherJoining) }
+            let mayFreeSlot = admission.preference != .agent && former.isServer
+            if mayFreeSlot || !isAlive || former.ipv4 == joiner.ipv4 {
+                return .postpone(.anotherJoining)
+            }
         }
         if let other = nodes.first(where: { $0.ipv4 == joiner.ipv4 }) {
             // An earlier attempt can leave a learner that never started and so has no name yet.

@@ -18,7 +18,7 @@ package enum K3sPlan {
         /// `https://host:6443` of a server to join; `nil` during bootstrap.
         package var server: String?
         package var identity: HostIdentity
-        /// The name that an adopted machine's Node keeps.
+        /// The name of an adopted or inherited Node.
         package var nodeName: String?
         package var interface: String
         /// `nil` for K3s' own default.

@@ -27,6 +27,7 @@ package struct KubernetesNode: Decodable, Sendable {
 
     struct NodeInfo: Decodable {
         let kubeletVersion: String?
+        let bootID: String?
     }
 
     struct Address: Decodable {
@@ -46,6 +47,8 @@ package struct KubernetesNode: Decodable, Sendable {
 
     package var kubeletVersion: String { status?.nodeInfo?.kubeletVersion ?? "unknown" }
 
+    /// The name of its machine in the datastore.
+    package var memberName: String { metadata.labels?[DatastoreNode.nameLabel] ?? metadata.name }
     /// The flags with which K3s runs there.
     package var k3sArguments: String? { metadata.annotations?["k3s.io/node-args"] }
 
@@ -82,6 +85,8 @@ extension DatastoreNode {
             isLeaving: metadata.deletionTimestamp != nil, hasLostMember: hasLostMember)
         labeledName = metadata.labels?[Self.nameLabel]
         zone = ZoneLabel(metadata)
+        cordon = NodeCordon(object)
+        bootID = object.status?.nodeInfo?.bootID
         // A worker's kubelet can report any condition, but cannot give its Node this label.
         hasPodPlugin =
             metadata.labels?["node-role.kubernetes.io/control-plane"] != nil

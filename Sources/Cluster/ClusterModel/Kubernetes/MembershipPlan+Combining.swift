@@ -22,7 +22,7 @@ extension MembershipPlan {
                     && (nodes[$0].isServer || !member.isStarted)
             }
             let index =
-                free.first { nodes[$0].name == member.name }
+                free.first { nodes[$0].objectName == member.name }
                 ?? atAddress.first { !nodes[$0].isLeaving } ?? atAddress.first
             var node = index.map { combined[$0] } ?? DatastoreNode(unregistered: member)
             node.isServer = true
@@ -43,8 +43,9 @@ extension MembershipPlan {
             // K3s appends a dash and eight digits to the Node's name, or to the hostname in 1.21
             // (`setName` in pkg/etcd/etcd.go).
             let name = String(member.name.dropLast(9))
-            if MemberName(name) != nil { member.name = name }
-            if let node = nodes.first(where: { $0.adoptedName == name }) { member.name = node.name }
+            if MemberName(name) != nil || nodes.contains(where: { $0.adoptedName == name }) {
+                member.name = name
+            }
             return member
         }
         var combined = combine(nodes, with: renamed)

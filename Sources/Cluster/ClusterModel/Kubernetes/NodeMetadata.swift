@@ -6,18 +6,20 @@ package struct NodeTaint: Codable, Hashable, Sendable {
     package let timeAdded: String?
 }
 
-/// The labels, annotations and taints that operators gave a Node. They are saved when the Node is
+/// The machine of a Node, and the labels, annotations and taints that operators gave it. They are saved when the Node is
 /// deleted, and given to the next Node of that name.
 package struct NodeMetadata: Codable, Hashable, Sendable {
     /// The UID of the deleted Node.
-    private let uid: String?
+    private var uid: String?
+    /// The datastore name of the machine that had the Node, or that is about to inherit it.
+    package var member: String?
     /// Orders the saved entries.
     package var sequence: Int = 0
-    private let labels: [String: String]
-    private let annotations: [String: String]
-    private let taints: [NodeTaint]
+    private var labels: [String: String] = [:]
+    private var annotations: [String: String] = [:]
+    private var taints: [NodeTaint] = []
     /// Kubernetes derives the taint of a cordoned Node from this.
-    package let isCordoned: Bool
+    package private(set) var isCordoned: Bool = false
 
     /// What Kubernetes, K3s, kubeadm and the pod networks derive from the machine and its role.
     private static let derivedDomains: [String] = [
@@ -31,24 +33,32 @@ package struct NodeMetadata: Codable, Hashable, Sendable {
         "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/etcd",
         "node-role.kubernetes.io/master", "node.kubernetes.io/instance-type",
         "node.kubernetes.io/exclude-from-external-load-balancers", DatastoreNode.nameLabel,
-        ZoneLabel.siteKey,
+        ZoneLabel.siteKey, NodeCordon.annotation,
     ]
 
-    /// Returns `nil` if the Node has nothing to keep.
-    package init?(of node: KubernetesNode) {
+    /// For a Node that something else has deleted.
+    package init() {}
+
+    /// Whether the next Node gets nothing but the name.
+    package var isEmpty: Bool {
+        labels.isEmpty && annotations.isEmpty && taints.isEmpty && !isCordoned
+    }
+
+    package init(of node: KubernetesNode) {
         let metadata = node.metadata
         // A zone that the node wrote is kept too, because volumes may be tied to it.
         let labels = metadata.labels ?? [:]
         var annotations = metadata.annotations ?? [:]
         if !ZoneLabel(metadata).isOwn { annotations[ZoneLabel.annotation] = nil }
         uid = metadata.uid
+        member = node.memberName
         self.labels = labels.filter { !Self.isDerived($0.key) }
         self.annotations = annotations.filter { !Self.isDerived($0.key) }
         taints = (node.spec?.taints ?? []).filter {
             !Self.isDerived($0.key) && !$0.key.hasPrefix("node.kubernetes.io/")
         }
-        isCordoned = node.spec?.unschedulable ?? false
-        if self.labels.isEmpty, self.annotations.isEmpty, taints.isEmpty, !isCordoned { return nil }
+        let cordon = NodeCordon(node)
+        isCordoned = cordon.isCordoned && !cordon.isOwn
     }
 
     private static func isDerived(_ key: String) -> Bool {

@@ -42,6 +42,10 @@ package struct Admission: Codable, Hashable, Sendable {
     package var predecessors: Set<String> = []
     /// Those whose node may still be alive in the mesh.
     package var livePredecessors: Set<String> = []
+    /// See ``JoinRequest/acceptsNodeName``.
+    package var acceptsNodeName: Bool = false
+    /// Whether no other machine that may be alive has the joiner's hostname.
+    package var hasUniqueHostname: Bool = false
 
     package init(
         nonce: [UInt8], joiner: HostIdentity, joinerKey: StaticPublicKey, request: [UInt8],
@@ -178,6 +182,8 @@ package enum HostCommand: Codable, Hashable, Sendable {
     case shareSecret([SecretRecipient])
     /// Considers another server's secret. No report.
     case acceptSecret([UInt8])
+    /// Reports `stepTaken` or `failed`.
+    case step(ChangeStep)
 }
 
 /// A member as the datastore itself lists it.
@@ -231,8 +237,9 @@ package struct Observation: Codable, Hashable, Sendable {
     package var lastStart: UInt64?
     /// The address of the leader. Only a server knows it.
     package var leader: IPAddress?
-    /// For each adopted Node, its name in ``members`` or ``clients``.
+    /// For each adopted or inherited Node, its name in ``members`` or ``clients``.
     package var adoptedNames: [String: String] = [:]
+    package var own: OwnMachine = OwnMachine()
 
     package init(
         isHealthy: Bool, members: [DatastoreMember], agents: [ClusterAgent],
@@ -372,6 +379,8 @@ package enum HostReport: Codable, Hashable, Sendable {
     case expelled(NodeID, nonce: [UInt8])
     case retired
     case leaderMoved
+    /// `obstacle` is the pod that a drain still waits for.
+    case stepTaken(obstacle: String?)
     case secretSealed([UInt8], for: NodeID)
     /// A command without a more specific failure report failed.
     case failed(reason: FailureCause)

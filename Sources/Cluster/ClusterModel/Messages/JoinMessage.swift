@@ -53,6 +53,8 @@ package struct JoinRequest: Hashable, Sendable {
     package var replaces: UInt64
     /// DER.
     package var signingRequest: [UInt8]
+    /// Whether the grant may specify a Node to inherit. 0.6.0 rejects such a grant.
+    package var acceptsNodeName: Bool = false
 
     package init(
         nonce: [UInt8], cluster: ClusterIdentity, preference: RolePreference, replaces: UInt64,
@@ -96,6 +98,7 @@ extension JoinMessage {
             writer.write(request.preference.rawValue)
             writer.write(request.replaces)
             writer.write(long: request.signingRequest)
+            if request.acceptsNodeName { writer.write(UInt8(1)) }
         case .part(let part):
             writeHeader(type: 2, nonce: part.nonce)
             writer.write(part.role.rawValue)
@@ -170,9 +173,11 @@ extension JoinMessage {
         let replaces = try reader.readUInt64()
         let request = try reader.readLongBytes(limit: requestLimit)
         guard !request.isEmpty else { throw .field("signing request") }
-        return JoinRequest(
+        var result = JoinRequest(
             nonce: nonce, cluster: cluster, preference: preference, replaces: replaces,
             signingRequest: request)
+        result.acceptsNodeName = (try? reader.readByte()).map { $0 & 1 != 0 } ?? false
+        return result
     }
 
     private static func readPart(

@@ -36,6 +36,10 @@ package enum Obstacle: Error, Hashable, Sendable {
     /// These machines do not follow the current number of servers.
     case unconfirmed([Remedy.Machine])
     case leaseVoters
+    case otherChange(Remedy.Machine, PlannedChange)
+    case rebootUnfinished(Remedy.Machine)
+    /// These servers have not granted a machine's turn.
+    case ungranted([Remedy.Machine])
 
     package var text: String {
         switch self {
@@ -74,6 +78,11 @@ package enum Obstacle: Error, Hashable, Sendable {
         case .unconfirmed(let machines):
             "the number of servers is not confirmed by \(machines.names(joinedBy: "and"))"
         case .leaseVoters: "the lease voters have not followed the servers yet"
+        case .otherChange(let machine, let change):
+            "the \(change.noun) of \(machine.name) has not finished"
+        case .rebootUnfinished(let machine): "\(machine.name) has not returned from its reboot"
+        case .ungranted(let servers):
+            "the change is not confirmed by \(servers.names(joinedBy: "and"))"
         }
     }
 
@@ -116,7 +125,14 @@ package enum Obstacle: Error, Hashable, Sendable {
             Remedy(.configure(.automaticRole, on: .oneOf(servers)), "if it has \"role: server\"")
                 .or(.manual("add it to cluster.agents in the access policy"))
         case .scaling, .changingRole, .maintenance, .leaseVoters: .awaitingScaling
-        case .unconfirmed(let machines):
+        case .otherChange: .awaitingTurn
+        case .rebootUnfinished(let machine):
+            Remedy(.start([machine]), "if it is off")
+                .or(.run(.doctor, on: .machine(machine)), "if it is on")
+                .or(
+                    .run(.local(.cancelReboots), on: .thisMachine),
+                    "to drop the pending reboots")
+        case .unconfirmed(let machines), .ungranted(let machines):
             Remedy(
                 .manual("upgrade edgevpn-swift on \(machines.names(joinedBy: "and"))"),
                 "if the problem persists")

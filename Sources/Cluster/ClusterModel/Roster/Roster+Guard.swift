@@ -36,7 +36,7 @@ extension Roster {
     /// Returns `nil` if the change may happen now.
     package func obstacle(to change: ClusterChange) -> Obstacle? {
         switch change {
-        case .leave: splitBrain ?? leaveObstacle
+        case .leave: splitBrain ?? leaveObstacle ?? ChangePlan(self).obstacleToLeaving
         case .rejoin: twoQuorums ?? rejoinObstacle
         case .replaceLostData: hasOtherWorkingServer ? nil : .othersLackQuorum
         case .grantLeave: notServing ?? twoQuorums
@@ -54,7 +54,9 @@ extension Roster {
         case .move: notServing ?? roleObstacle() ?? moveObstacle
         case .changeRole: roleObstacle()
         case .promote: isMemberListReliable ? roleObstacle() ?? unconfirmedTarget : .noCluster
-        case .upgrade: serverObstacle() ?? notReady(agents.map { ($0.node, $0.name) })
+        case .upgrade:
+            serverObstacle() ?? notReady(agents.map { ($0.node, $0.name) })
+                ?? (isScaling ? .scaling : nil)
         case .restart(.server, isUrgent: false): serverObstacle()
         case .restart: workingVoters.isMet ? splitBrain : .noQuorum(workingVoters)
         case .restore(let servers):

@@ -47,6 +47,8 @@ package struct Roster: Hashable, Sendable {
         package var mayBeBooting: Bool
         /// Whether it was declared dead so recently that other machines may yet follow.
         package var hasJustFailed: Bool = false
+        /// Whether it has been away for no longer than a reboot takes.
+        package var wasRecentlyOnline: Bool = false
         /// See ``MemberView/slotSuccessors``.
         package var succeedsServer: Bool = false
         /// See ``Observation/rejectsServerToken``.
@@ -129,6 +131,8 @@ package struct Roster: Hashable, Sendable {
     package var isScaling: Bool = false
     package var scalingFacts: [NodeID: ScalingFact] = [:]
     package var isUpgrading: Bool = false
+    package var isRestoring: Bool = false
+    package var turns: [NodeID: TurnFact] = [:]
     /// Nodes that were revoked with the admin key.
     package var revoked: Set<NodeID> = []
     /// Nodes for which an operator has run `forget`. The servers remove those that are down.

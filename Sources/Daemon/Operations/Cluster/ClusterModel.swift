@@ -52,6 +52,12 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     /// When the first K3s certificate on any machine, and the first CA, expires.
     package var certificateExpiryUnixSeconds: UInt64?
     package var caExpiryUnixSeconds: UInt64?
+    /// The planned changes, in order; absent if there are none.
+    package var changes: [PlannedChangeModel]?
+    /// Present while this machine evicts its pods before it leaves or rejoins.
+    package var isDraining: Bool?
+    /// Present if this machine has left the cluster.
+    package var hasLeft: Bool?
     /// The cluster's problems, most severe first; absent if there are none.
     package var findings: [Finding]?
 
@@ -92,6 +98,14 @@ extension RunningNode {
         model.certificateExpiryUnixSeconds =
             upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
         model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
+        let (changes, hasLeft) = await runtime.read {
+            (
+                PlannedChangeModel.list($0.roster(at: status.takenAt)),
+                $0.cluster.coordinator.hasLeftCluster
+            )
+        }
+        model.changes = changes.isEmpty ? nil : changes
+        model.hasLeft = hasLeft ? true : nil
         let notes = await runtime.maintenanceFindings().map(Finding.init)
         let findings =
             await firewallFindings(status).map(Finding.init) + (model.findings ?? []) + notes
@@ -120,6 +134,7 @@ extension ClusterModel {
             }
         voters = hasPolicy ? bootstrapping.votersSeen.sorted().map { "\($0)" } : nil
         quorum = hasPolicy ? bootstrapping.quorum : nil
+        isDraining = cluster.isDraining ? true : nil
         reason = bootstrapping.alarm ?? ClusterModel.reason(cluster)
         members = cluster.members.map { $0.node.map { "\($0)" } ?? $0.name }.sorted()
         agents = cluster.agents.map { "\($0.node)" }.sorted()

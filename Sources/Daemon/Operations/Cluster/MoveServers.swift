@@ -43,7 +43,11 @@ package struct MoveServers: NodeOperation, Codable {
                 }
             throw APIError(kind, error.text, fix: error.fix)
         }
-        return await ShowServerMove().perform(on: node)
+        let moves = await node.runtime.read { $0.cluster.coordinator.serverMove?.moves ?? [] }
+        var progress = await ShowServerMove().perform(on: node)
+        let pods = await node.strandedPods(on: moves.flatMap { [$0.to, $0.from] })
+        progress.effects = pods.isEmpty ? nil : pods
+        return progress
     }
 }
 
@@ -56,7 +60,7 @@ package struct ShowServerMove: NodeOperation {
         let run = await node.runtime.read { $0.cluster.serverMove(at: SystemClock.boot()) }
         guard let run else { return ProgressModel(state: .none) }
         return switch run.state {
-        case .running: ProgressModel(state: .running, steps: run.steps)
+        case .running: ProgressModel(state: .running, steps: run.steps, waitingFor: run.waitingFor)
         case .done: ProgressModel(state: .done, steps: run.steps)
         case .failed(let problem): ProgressModel(state: .failed, steps: run.steps, problem: problem)
         }

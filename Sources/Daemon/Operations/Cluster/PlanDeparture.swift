@@ -21,7 +21,13 @@ package struct PlanDeparture: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> Answer {
         await node.refreshRoster()
-        return try await node.runtime.perform { state throws(APIError) in try plan(state) }
+        var answer = try await node.runtime.perform { state throws(APIError) in try plan(state) }
+        if machine == nil {
+            answer.effects += await node.strandedPods(on: [
+                await node.runtime.read { $0.configuration.identity.node }
+            ])
+        }
+        return answer
     }
 
     /// Runs the request on a copy, whose actions are never executed.

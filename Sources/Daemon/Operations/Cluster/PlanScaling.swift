@@ -42,10 +42,9 @@ package struct PlanScaling: NodeOperation {
 
     package func perform(on node: RunningNode) async -> Answer {
         // A command that only follows the progress must not wait for a server that has failed.
-        if let servers, await node.runtime.read({ $0.cluster.coordinator.wantedServers }) != servers
-        {
-            await node.refreshRoster()
-        }
+        let current = await node.runtime.read { $0.cluster.coordinator.wantedServers }
+        let isNew = servers ?? current != current
+        if isNew { await node.refreshRoster() }
         let health = await node.runtime.read { $0.roster(at: SystemClock.boot()) }
         let count = servers ?? health.serverLimit
         let obstacle = health.obstacle(to: .scale(to: count))
@@ -58,6 +57,13 @@ package struct PlanScaling: NodeOperation {
             isScaling: health.isScaling,
             isSettled: step == .done)
         if case .waiting(let obstacle) = step { answer.waitingFor = ScalingObstacleModel(obstacle) }
+        if let reason = ChangePlan(health).roleChangeReason {
+            answer.waitingFor = ScalingObstacleModel(
+                text: reason, fix: "run `edgevpn-swift doctor`")
+        }
+        let pods =
+            isNew ? await node.strandedPods(on: health.roleChanges(toReach: count).map(\.node)) : []
+        answer.plan.pods = pods.isEmpty ? nil : pods
         return answer
     }
 }
@@ -80,6 +86,8 @@ package struct ScalingPlanModel: Codable, Hashable, Sendable {
     package var changes: [Change]
     /// The number of servers after the changes. It is below `after` if machines are missing.
     package var reachable: Int
+    /// One sentence for each pod that stops instead of moving; absent if there is none.
+    package var pods: [String]?
 
     package init(_ health: Roster, servers count: Int) {
         let steps = health.roleChanges(toReach: count)
@@ -97,7 +105,9 @@ package struct ScalingPlanModel: Codable, Hashable, Sendable {
 package struct ScalingObstacleModel: Codable, Hashable, Sendable {
     package var text: String
     package var fix: String
+}
 
+extension ScalingObstacleModel {
     init(_ obstacle: Obstacle) {
         text = obstacle.text
         fix = obstacle.remedy.text

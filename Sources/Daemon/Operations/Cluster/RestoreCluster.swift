@@ -62,6 +62,19 @@ package struct ProgressModel: Codable, Hashable, Sendable {
     package var steps: [String] = []
     /// Why it failed.
     package var problem: String?
+    /// What it waits for now.
+    package var waitingFor: String?
+    /// One sentence for each pod that stops instead of moving. Only the first response has it.
+    package var effects: [String]?
+
+    package init(
+        state: State, steps: [String] = [], problem: String? = nil, waitingFor: String? = nil
+    ) {
+        self.state = state
+        self.steps = steps
+        self.problem = problem
+        self.waitingFor = waitingFor
+    }
 }
 
 extension ProgressModel {
@@ -69,7 +82,7 @@ extension ProgressModel {
         let steps = progress?.steps ?? []
         switch progress?.state {
         case nil: self.init(state: .none)
-        case .running: self.init(state: .running, steps: steps)
+        case .running: self.init(state: .running, steps: steps, waitingFor: progress?.waitingFor)
         case .done: self.init(state: .done, steps: steps)
         case .failed(let reason): self.init(state: .failed, steps: steps, problem: reason)
         }

@@ -1,3 +1,4 @@
+import LinuxIO
 import ClusterControl
 import ClusterModel
 import HTTPAPI
@@ -21,6 +22,9 @@ package struct UpgradeCluster: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         guard let maintenance = node.maintenance else { throw APIError(.notK3s) }
+        let roster = await node.runtime.read { $0.roster(at: SystemClock.boot()) }
+        try await node.requireWriteAccess(
+            toClusterMachines: roster.members.map(\.name) + roster.agents.map(\.name))
         await node.refreshRoster()
         try await maintenance.submit(
             .upgrade(UpgradeCommand(file: file, allowsAnyVersion: anyVersion)))

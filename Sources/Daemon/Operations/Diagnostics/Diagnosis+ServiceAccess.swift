@@ -11,8 +11,9 @@ extension Diagnosis {
     }
 
     private var exposedServices: Diagnostic? {
+        let destinations = access?.policy?.rules.flatMap(\.to) ?? []
         let exposed = (status.services ?? []).filter {
-            $0.otherAddresses != nil && (access?.policy != nil || $0.restrictsSources == true)
+            $0.otherAddresses != nil && $0.isRestricted(destinations: destinations)
         }
         guard !exposed.isEmpty else { return nil }
         let listed = exposed.prefix(Self.exposedServiceLimit).map { service -> String in
@@ -42,5 +43,15 @@ extension Diagnosis {
             "the cluster's host *.\(zone) resolves every short name before \(other) is searched",
             remedy: Remedy(.manual("change that host to *.apps.\(zone)")).or(
                 .manual("use full names such as NAME.\(other)")))
+    }
+}
+
+extension ServiceModel {
+    /// K3s' ServiceLB serves every Service by default, which matters only for a restricted one.
+    ///
+    /// - Parameter destinations: those of all rules of the access policy.
+    fileprivate func isRestricted(destinations: [String]) -> Bool {
+        let names = ["svc/*", "svc/\(id.prefix { $0 != "/" })/*", "svc/\(id)"]
+        return restrictsSources == true || destinations.contains(where: names.contains)
     }
 }

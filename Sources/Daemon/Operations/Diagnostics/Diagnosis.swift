@@ -52,6 +52,8 @@ package struct Diagnosis: Sendable {
         package var transport: TransportMode = .auto
         package var clock: WallTime?
         var serviceFailure: String?
+        /// `nil` on a machine that does not watch the Services.
+        var downServices: [String]?
         var serviceOutcomes: [ServiceOutcome] = []
         package var clusterPorts: ClusterPortMode = .auto
 

@@ -78,6 +78,9 @@ extension RunningNode {
         details.warnings += runtime.host?.status.findings ?? []
         details.httpProxyFailure = runtime.httpProxyFailure
         details.tlsListenerFailure = runtime.tlsListenerFailure
+        if status.cluster.role == .server {
+            details.downServices = await serviceController?.downServices
+        }
         details.serviceFailure = await serviceController?.failure
         details.serviceOutcomes = await serviceController?.outcomes ?? []
         details.warnings.insert(contentsOf: await settings?.findings ?? [], at: 0)

@@ -7,7 +7,7 @@ import MeshNode
 
 /// The part of the API that other machines can call.
 ///
-/// No route returns a secret, or takes a file or a program as an argument.
+/// No route returns a secret. Only an upgrade specifies a file, which root must have put on each machine.
 package enum RemoteRoutes {
     private static let operations: [(access: MachineAccess, types: [any NodeOperation.Type])] = [
         (
@@ -15,17 +15,16 @@ package enum RemoteRoutes {
             [
                 ListPeers.self, ListSnapshots.self, PingMachine.self, RunDoctor.self,
                 ShowAccess.self, ShowCluster.self, ShowConfig.self, ShowMaintenance.self,
-                ShowServerMove.self,
-                ShowStatus.self,
+                ShowServerMove.self, ShowStatus.self, ShowUpgrade.self,
             ]
         ),
         (
             .write,
             [
                 ChangeConfig.self, ConfirmConfig.self, LeaveCluster.self, ListLogs.self,
-                MoveServers.self, PlanConfig.self, PlanDeparture.self, RejoinCluster.self,
-                ReloadConfig.self,
-                RemoveMachine.self, SaveSnapshot.self,
+                MoveServers.self, PlanConfig.self, PlanDeparture.self, RebootMachine.self,
+                RejoinCluster.self, ReloadConfig.self, RemoveMachine.self, SaveSnapshot.self,
+                UpgradeCluster.self,
             ]
         ),
         (.kubectl, [SignKubectlRequest.self]),

@@ -37,6 +37,7 @@ actor ServiceController: Service {
     /// Why this server does not follow the Services.
     private(set) var failure: String?
     private var writes: ServiceWrites = ServiceWrites()
+    private var outages: ServiceOutages = ServiceOutages()
     /// When this server may next list the objects again because its list seems to be outdated.
     private var earliestRelist: ContinuousClock.Instant = .now
 
@@ -51,6 +52,7 @@ actor ServiceController: Service {
     }
 
     var outcomes: [ServiceOutcome] { writes.outcomes }
+    var downServices: [String] { outages.down }
 
     func run() async throws {
         var pause = Self.checkInterval
@@ -59,6 +61,7 @@ actor ServiceController: Service {
             guard let address = await runtime.read({ $0.serviceEnvironment == nil ? nil : $0.ipv4 })
             else {
                 (failure, writes) = (nil, ServiceWrites())
+                outages = ServiceOutages()
                 continue
             }
             do {
@@ -126,6 +129,7 @@ actor ServiceController: Service {
                 let plan = ServicePlan(
                     ServicePlan.Objects(contents.objects), in: environment, claims: writes.claims)
                 writes.adopt(plan)
+                outages.update(plan.unready, at: SystemClock.boot())
                 last = (environment, plan.services)
             }
             publisher.revision = contents.revision
@@ -146,6 +150,11 @@ actor ServiceController: Service {
                 }
             } else {
                 outdatedSince = .now
+            }
+            for service in outages.due(at: SystemClock.boot()) {
+                let hasPods = await access.hasPods(
+                    in: service.namespace, matching: service.selector)
+                outages.record(hasPods, for: service, at: SystemClock.boot())
             }
             // Every member receives each change, so a burst is published in batches.
             try await Task.sleep(for: .milliseconds(500))

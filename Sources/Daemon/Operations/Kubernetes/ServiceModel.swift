@@ -51,13 +51,20 @@ package struct ServiceModel: Codable, Hashable, Sendable {
 extension Diagnosis {
     private static let serviceLimit: Int = 10
 
-    /// A Service without pods may be intended, so it is only a note.
+    /// Only a server knows whether a Service was scaled to zero. On other machines, it is a note.
     var serviceFindings: [Diagnostic] {
         let services = status.services ?? []
-        var findings = services.filter { $0.readyMachines == [] }.prefix(Self.serviceLimit).map {
+        let unready = details.downServices == nil ? services.filter { $0.readyMachines == [] } : []
+        var findings = unready.prefix(Self.serviceLimit).map {
             Diagnostic(
                 .serviceUnready, $0.summary,
                 remedy: Remedy(.manual("check the pods of the Service \($0.id)")))
+        }
+        findings += (details.downServices ?? []).prefix(Self.serviceLimit).map {
+            Diagnostic(
+                .serviceDown, "every pod of the Service \($0.printable) is down",
+                remedy: Remedy(
+                    .manual("find the cause with `kubectl describe pods` in its namespace")))
         }
         findings += services.filter { $0.readyMachines != [] }.prefix(Self.serviceLimit).map {
             Diagnostic(.servicePublished, $0.summary)

@@ -94,6 +94,22 @@ package struct DatastoreAccess: Sendable {
         try query(.issueCertificate(request, for: user))
     }
 
+    // MARK: - See NodeDrain and KubernetesClient
+
+    /// Returns `nil` if this machine cannot find out. An agent sees only its own pods.
+    package func strandedPods(of member: String) async -> [String]? {
+        try? await runBlocking { () throws(HostFailure) -> [String] in
+            try query(.listStrandedPods(member: member))
+        }
+    }
+
+    /// Returns `nil` if the API does not respond.
+    package func hasPods(in namespace: String, matching labels: [String: String]) async -> Bool? {
+        try? await runBlocking { () throws(HostFailure) -> Bool in
+            try query(.hasPods(namespace: namespace, labels: labels))
+        }
+    }
+
     // MARK: - See DatastoreRestore and K3sUpgrade
 
     package func appendBackupSection(fileKey: SecretBytes) throws(HostFailure) {

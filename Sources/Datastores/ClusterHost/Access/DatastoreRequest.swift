@@ -33,6 +33,9 @@ package enum DatastoreRequest: Codable, Sendable {
     case rebuildOrigin
     case listNewerData(RebuildOrigin)
     case planAdoption
+    /// `member` is a name in the datastore.
+    case listStrandedPods(member: String)
+    case hasPods(namespace: String, labels: [String: String])
 
     /// Whether every text is safe where it ends up: in a configuration file, a certificate, a
     /// `key=value` line or an argument list.
@@ -48,7 +51,7 @@ package enum DatastoreRequest: Codable, Sendable {
         case .prepareSeed(.snapshot(let path, let secrets), _):
             isSafeArgument(path) && isSafeArgument(secrets ?? "")
         case .yieldLeadership, .saveSnapshot, .listSnapshots, .listPreviousData, .planAdoption: true
-        case .rebuildOrigin, .listNewerData, .listProblems: true
+        case .rebuildOrigin, .listNewerData, .listProblems, .listStrandedPods, .hasPods: true
         case .shutDown, .setPaused, .takeSnapshot, .maintenanceReport, .etcdClientAccess, .cluster:
             true
         }
@@ -97,7 +100,7 @@ extension HostCommand {
         // Another program may have added the member, under any name.
         case .expel(let identity, _, _): isSafeArgument(identity.name)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .restartExisting,
-            .evict, .retire, .shareSecret, .acceptSecret:
+            .evict, .retire, .shareSecret, .acceptSecret, .step:
             true
         }
     }

@@ -85,6 +85,9 @@ package struct DatastoreServer: Sendable {
         case .rebuildOrigin: return RebuildOrigin(in: directory)
         case .listNewerData(let origin):
             return origin.newerData(in: renamedDataDirectories, beside: directory)
+        case .listStrandedPods(let member): return try strandedPods(of: member)
+        case .hasPods(let namespace, let labels):
+            return try executor.kubernetes(.server).hasPods(in: namespace, matching: labels)
         case .planAdoption: return try K3sTakeover(k3s: k3sSettings(), directory: directory).plan()
         }
         return true
@@ -143,6 +146,20 @@ package struct DatastoreServer: Sendable {
                 ?? .failed("this machine has not joined the cluster")
         }
         return .done
+    }
+
+    private func strandedPods(of member: String) throws(HostFailure) -> [String] {
+        let record = try HostRecord(in: executor.directory)
+        let api = try executor.kubernetes(record.role)
+        let name =
+            member == record.name
+            ? record.nodeName(in: executor.directory)
+            : try api.list(.nodes, of: KubernetesNode.self)?.first { $0.memberName == member }?
+                .metadata.name
+        guard let name, record.role == .server || member == record.name else {
+            throw HostFailure("this machine cannot list the pods of \(member)")
+        }
+        return try NodeDrain(of: name, api: api).strandedPods()
     }
 
     private func resumeWithPresentData() {

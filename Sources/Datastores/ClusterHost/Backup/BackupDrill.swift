@@ -1,3 +1,4 @@
+import ClusterModel
 import Cryptography
 import Glibc
 import LinuxIO
@@ -12,6 +13,8 @@ package struct LoadedSnapshot: Codable, Hashable, Sendable {
     package var keys: Int?
     /// Why it was not loaded.
     package var reason: String?
+    /// The volumes whose files a rebuild lacks; absent if there are none.
+    package var localVolumes: [LocalVolume]?
 }
 
 /// Unpacks a backup and starts etcd on it, in a private directory that is deleted afterward. It
@@ -19,6 +22,8 @@ package struct LoadedSnapshot: Codable, Hashable, Sendable {
 package struct BackupDrill: Sendable {
     private let parent: String
     private let searchPath: [String]
+    /// Otherwise the snapshot is only unpacked and read.
+    package var startsEtcd: Bool = true
 
     /// Deletes the directory once its input is closed, which also happens if this process is
     /// killed. An etcd that is still exiting may create a file during the first attempt.
@@ -87,15 +92,20 @@ package struct BackupDrill: Sendable {
         } catch {
             throw HostFailure(error.description.replacing(seed.snapshot, with: "the snapshot"))
         }
+        let volumes = KubernetesSnapshot(path: seed.snapshot).localVolumes
+        var result = LoadedSnapshot(isLoaded: false, localVolumes: volumes.isEmpty ? nil : volumes)
+        guard startsEtcd else { return result }
         let workspace: EtcdWorkspace
         do throws(HostFailure) {
             workspace = try EtcdWorkspace(directory: directory) {
                 ChildCommand.find($0, in: searchPath)
             }
         } catch {
-            return LoadedSnapshot(isLoaded: false, reason: error.description)
+            result.reason = error.description
+            return result
         }
-        let (revision, keys) = try workspace.countKeys(in: seed.snapshot)
-        return LoadedSnapshot(isLoaded: true, revision: revision, keys: keys)
+        (result.revision, result.keys) = try workspace.countKeys(in: seed.snapshot)
+        result.isLoaded = true
+        return result
     }
 }

@@ -9,9 +9,51 @@ extension KubernetesClient {
     private static let savedByteLimit: Int = 512 << 10
 
     func saveMetadata(of name: String) throws(HostFailure) {
-        guard let node = try get(.nodes, name, as: KubernetesNode.self),
-            var metadata = NodeMetadata(of: node)
-        else { return }
+        guard let node = try get(.nodes, name, as: KubernetesNode.self) else { return }
+        try save(NodeMetadata(of: node), for: name)
+    }
+
+    /// Records that a machine is about to register this Node, so that no other inherits it too.
+    func reserveNode(_ name: String, for member: String) throws(HostFailure) {
+        var metadata = try savedMetadata().first { $0.name == name }?.metadata ?? NodeMetadata()
+        guard metadata.member != member else { return }
+        metadata.member = member
+        try save(metadata, for: name)
+    }
+
+    /// The Nodes that were deleted, or that a volume refers to, whether or not they exist again.
+    func formerNodes() throws(HostFailure) -> [FormerNode] {
+        let used = Set(try localVolumes().map(\.node))
+        let saved = try savedMetadata().map {
+            FormerNode(
+                name: $0.name, member: $0.metadata.member, hasVolumes: used.contains($0.name),
+                sequence: $0.metadata.sequence)
+        }
+        return saved
+            + used.subtracting(saved.map(\.name)).map {
+                FormerNode(name: $0, member: nil, hasVolumes: true)
+            }
+    }
+
+    /// An heir's etcd member has the name of its Node, and can appear before that Node and its label.
+    /// It must not be removed as the machine that it replaces.
+    func namingHeirs(_ nodes: [DatastoreNode]) throws(HostFailure) -> [DatastoreNode] {
+        guard nodes.contains(where: { !$0.isRegistered }) else { return nodes }
+        let saved = try savedMetadata()
+        return nodes.map { node in
+            var named = node
+            if !node.isRegistered,
+                let heir = saved.first(where: { $0.name == node.name })?.metadata.member,
+                !nodes.contains(where: { $0.name == heir })
+            {
+                named.name = heir
+            }
+            return named
+        }
+    }
+
+    private func save(_ entry: NodeMetadata, for name: String) throws(HostFailure) {
+        var metadata = entry
         let saved = try savedMetadata()
         metadata.sequence = (saved.map(\.metadata.sequence).max() ?? 0) + 1
         let text = String(decoding: (try? JSONEncoder().encode(metadata)) ?? Data(), as: UTF8.self)
@@ -30,7 +72,7 @@ extension KubernetesClient {
         try patch(.configMaps, Self.savedNodes, ["data": .object(changes)])
     }
 
-    /// - Returns: the Nodes that had an entry.
+    /// - Returns: the Nodes that got something back.
     func restoreMetadata(of names: [String]) throws(HostFailure) -> [String] {
         var restored: [String] = []
         for entry in try savedMetadata() where names.contains(entry.name) {
@@ -45,10 +87,11 @@ extension KubernetesClient {
             ]
             var spec: [String: JSONValue] = ["taints": .array(added.taints.map(JSONValue.init))]
             if entry.metadata.isCordoned { spec["unschedulable"] = true }
-            try patch(.nodes, entry.name, ["metadata": metadata, "spec": .object(spec)])
-            try patch(
-                .configMaps, Self.savedNodes, ["data": .object([entry.name: .null])])
-            restored.append(entry.name)
+            if !entry.metadata.isEmpty {
+                try patch(.nodes, entry.name, ["metadata": metadata, "spec": .object(spec)])
+                restored.append(entry.name)
+            }
+            try patch(.configMaps, Self.savedNodes, ["data": .object([entry.name: .null])])
         }
         return restored
     }

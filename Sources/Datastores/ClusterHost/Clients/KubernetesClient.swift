@@ -5,12 +5,13 @@ import MeshBase
 import NetAddress
 
 /// Calls the Kubernetes API with the credentials in a kubeconfig, which it reads for each request.
-package struct KubernetesClient {
+package struct KubernetesClient: Sendable {
     /// The path of a collection of objects.
     enum Resource: String {
         case nodes = "/api/v1/nodes"
         /// Of all namespaces, and only for listing.
         case pods = "/api/v1/pods"
+        case volumes = "/api/v1/persistentvolumes"
         case secrets = "/api/v1/namespaces/kube-system/secrets"
         case configMaps = "/api/v1/namespaces/kube-system/configmaps"
         case nodeLeases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -23,14 +24,14 @@ package struct KubernetesClient {
     }
 
     /// K3s' etcd elects a leader within ten seconds.
-    private static let writeLimit: Duration = .seconds(15)
+    static let writeLimit: Duration = .seconds(15)
     private static let readLimit: Duration = .seconds(10)
     private static let pageSize: Int = 100
     /// Twice as many objects as ``MembershipPlan/nodeLimit``.
     private static let pageLimit: Int = 82
 
     let kubeconfig: String
-    let interrupt: Int32
+    var interrupt: Int32
     /// Replaces the server in the kubeconfig.
     var address: IPAddress?
 
@@ -131,7 +132,7 @@ package struct KubernetesClient {
         }
     }
 
-    private func send(_ request: HTTPSClient.Request, limit: Duration) throws(HostFailure)
+    func send(_ request: HTTPSClient.Request, limit: Duration = writeLimit) throws(HostFailure)
         -> HTTPSClient.Response
     {
         var server = try HTTPSServer(
@@ -142,7 +143,7 @@ package struct KubernetesClient {
         return try HTTPSClient(server: server, interrupt: interrupt).send(request, limit: limit)
     }
 
-    private func decode<Object: Decodable>(_ body: [UInt8]?) throws(HostFailure) -> Object? {
+    func decode<Object: Decodable>(_ body: [UInt8]?) throws(HostFailure) -> Object? {
         do {
             return try body.map { try JSONDecoder().decode(Object.self, from: Data($0)) }
         } catch {

@@ -111,6 +111,8 @@ protocol DatastoreCredentials: AnyObject {
     /// Updates the credentials for the next start, in case the CA was rotated after this machine
     /// joined. `servers` are probably reachable.
     func followCARotation(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
+    /// `nil` if a server has its keys only in the node's own directory.
+    var serverCredentials: ServerCredentials.Layout? { get }
     /// Adopts a rotated server secret for the next start and for grants.
     ///
     /// - Parameters:
@@ -228,6 +230,7 @@ extension DatastoreDriver {
         false
     }
     var rotatedSecret: [UInt8]? { nil }
+    var serverCredentials: ServerCredentials.Layout? { nil }
     func rejectsRotatedSecret(_ record: HostRecord) -> Bool { false }
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
     func mayHoldStaleGrant(_ record: HostRecord) -> Bool { false }

@@ -14,6 +14,8 @@ struct DatastoreGrant {
     var endpoints: [IPAddress]
     /// Opaque outside the driver.
     var secret: [UInt8]
+    /// Follows the secret, and only if the joiner has set ``JoinRequest/acceptsNodeName``.
+    var nodeName: String?
 
     private static let version: UInt8 = 3
     /// In bytes. A k0s join token has about 2,000, and a grant is sent in at most eight fragments.
@@ -26,6 +28,7 @@ struct DatastoreGrant {
         writer.write(caHash)
         writer.write(grantEndpoints: endpoints)
         writer.write(long: secret)
+        if let nodeName { writer.write(shortText: nodeName, limit: 253) }
         return writer.bytes
     }
 
@@ -36,10 +39,14 @@ struct DatastoreGrant {
     ) throws(HostFailure) -> DatastoreGrant {
         let grant = try delivery.unseal(with: key) { bytes throws(DecodingFailure) in
             var reader = ByteReader(bytes)
-            let grant = DatastoreGrant(
+            var grant = DatastoreGrant(
                 header: try GrantHeader(from: &reader, version: version),
                 caHash: try reader.readBytes32(), endpoints: try reader.readGrantEndpoints(),
                 secret: try reader.readLongBytes(limit: secretLimit))
+            if reader.remaining > 0 { grant.nodeName = try reader.readShortText() }
+            guard grant.nodeName.map({ !$0.isEmpty && isSafeName($0) }) ?? true else {
+                throw .field("name")
+            }
             try reader.finish()
             return grant
         }

@@ -72,13 +72,16 @@ extension TokenDriver {
     func makeGrant(
         _ admission: Admission, role: DatastoreRole, _ record: HostRecord, endpoints: [IPAddress]
     ) throws(HostFailure) -> [UInt8]? {
+        let nodeName =
+            admission.acceptsNodeName
+            ? try kubernetes(.server)?.nodeName(for: admission, among: try nodes(record)) : nil
         guard var secret = try grant(record, to: admission.joiner, role: role) else {
             throw HostFailure("\(name) is not issuing join credentials yet")
         }
         defer { zeroize(&secret) }
         return DatastoreGrant(
             header: GrantHeader(admission, role: role), caHash: admission.cluster.caHash,
-            endpoints: endpoints, secret: secret
+            endpoints: endpoints, secret: secret, nodeName: nodeName
         ).encoded
     }
 
@@ -87,10 +90,11 @@ extension TokenDriver {
     {
         var grant = try DatastoreGrant.open(delivery, role: role, with: key)
         defer { zeroize(&grant.secret) }
-        let record = HostRecord(
+        var record = HostRecord(
             phase: role == .server ? .joining : .agent, cluster: delivery.cluster,
             identity: delivery.identity, endpoints: grant.endpoints,
             settings: role == .server ? delivery.facts.settings : nil)
+        record.inheritedName = grant.nodeName
         try prepareJoin(record, secret: grant.secret)
         return record
     }

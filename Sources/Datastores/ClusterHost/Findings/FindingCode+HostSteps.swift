@@ -102,6 +102,26 @@ extension FindingCode {
         text: "cannot restore the labels and taints of a Node that has rejoined",
         remedy: Remedy(retrying: "check whether an admission webhook or policy rejects the change"),
         after: repeatedFailure)
+    /// A [local volume](docs/reference/planned-changes.md#a-replacement-inherits-the-node) is tied to a Node
+    /// that no longer exists. Only servers report it.
+    static let volumeWithoutNode = Self(
+        "volume-without-node", .cluster, .problem,
+        text: "a volume is tied to a missing Node, so its pod cannot start",
+        remedy: Remedy(
+            .manual(
+                "copy its files to a machine with that Node's hostname, and add the machine to the cluster"
+            )
+        )
+        .or(.run(.clusterRejoin, on: .described("that machine")), "if it has joined already")
+        .or(.manual("delete the claim"), "if you no longer need the data"),
+        // A machine that changes its role has no Node for a while.
+        after: Diagnostic.Streak(.seconds(180)))
+
+    /// The node cannot delete the cluster's keys from the renamed data of a previous server.
+    static let serverCredentials = Self(
+        "server-credentials-kept", .cluster, .problem,
+        text: "this machine is no longer a server, but has the cluster's keys",
+        remedy: Remedy(retrying: "make that path writable"))
     /// The Kubernetes API rejects the Node's zone label.
     static let siteLabel = Self(
         "site-label-failed", .cluster, .note, text: "cannot label the Node with its site",
@@ -135,7 +155,8 @@ extension FindingCode {
 
     /// Whether the step runs only while the datastore responds.
     var needsDatastore: Bool {
-        [.apiEndpoints, .nodeMetadata, .siteLabel, .coreDNS, .nodeReadiness].contains(self)
+        [.apiEndpoints, .nodeMetadata, .siteLabel, .coreDNS, .nodeReadiness, .volumeWithoutNode]
+            .contains(self)
     }
 }
 

@@ -48,24 +48,29 @@ extension DatastoreHost {
                 stored, reason: alarm.map { FailureCause($0.finding.summary) } ?? reason)
         }
 
+        let own = nodes.first { driver.isOwn($0, record) }
         attend(to: .podNetwork) { () throws(HostFailure) in
-            try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
+            try storePodNetworks(of: own)
             try driver.connectPods(of: nodes, record)
         }
         attend(to: .nodeMetadata) { () throws(HostFailure) in
-            try restoreNodeMetadata(among: nodes, record)
+            try keeper.restoreMetadata(among: nodes, record)
         }
         attend(to: .siteLabel) { () throws(HostFailure) in
-            try labelSite(site, isExplicit: isSiteExplicit, among: nodes, record)
+            try keeper.labelSite(site, isExplicit: isSiteExplicit, of: own, record)
         }
-        attend(to: .coreDNS) { () throws(HostFailure) in
-            try configureCoreDNS(among: nodes, record)
+        attend(to: .volumeWithoutNode) { () throws(HostFailure) in
+            try keeper.checkVolumes(among: nodes, record)
+        }
+        attend(to: .coreDNS) { () throws(HostFailure) in try configureCoreDNS(among: nodes, record)
         }
         attend(to: .nodeReadiness) { () throws(HostFailure) in
-            guard let own = nodes.first(where: { driver.isOwn($0, record) }), own.isRegistered,
-                !own.isReady, driver.kubernetes(record.role) != nil
+            guard let own, own.isRegistered, !own.isReady, driver.kubernetes(record.role) != nil
             else { return }
             throw HostFailure("the Node \(own.objectName) is NotReady")
+        }
+        if record.role == .agent {
+            attend(to: .serverCredentials, ServerCredentials(driver, settings).remove)
         }
         // An admission repeats this, and is postponed if it fails.
         let history = status == nil ? nil : try? recordHistory(record)
@@ -76,6 +81,7 @@ extension DatastoreHost {
         observation.rejectsServerToken = driver.rejectsRotatedSecret(record)
         observation.isFull = etcd == .full
         observation.alarm = alarm
+        observation.own = steps.describe(own)
         observation.lastStart = history?.starts.last?.id
         observation.differingServers = differingServers
         if let leader = status?.leader {

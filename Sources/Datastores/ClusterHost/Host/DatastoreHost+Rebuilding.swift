@@ -12,6 +12,10 @@ extension DatastoreHost {
         removeFile(marker)
         // No attempt has got as far as a proposal, and the operator may have corrected the settings.
         record.settings = nil
+        if source == .backup {
+            record.inheritedName = KubernetesSnapshot(path: seed.snapshot).nodeName(
+                for: record.name)
+        }
         try store(record)
         if source == .existing {
             try driver.loadAdoptedData(record)
@@ -36,6 +40,7 @@ extension DatastoreHost {
     func removeFormerNodes(from source: BootstrapSource, _ record: HostRecord) throws(HostFailure) {
         guard source != .empty, let api = driver.kubernetes(.server) else { return }
         try api.releaseReservation()
+        if let name = record.inheritedName { try api.takeOverNode(name, for: record.name) }
         let former = try driver.nodes(record).filter {
             !driver.isOwn($0, record) && (source == .backup || $0.isServer)
         }
@@ -74,16 +79,4 @@ extension DatastoreHost {
                 + "node's files are in \(paths.directory)\(K3sTakeoverUndo.suffix)")
     }
 
-    /// Gives new Nodes what their predecessors of the same name had.
-    func restoreNodeMetadata(among nodes: [DatastoreNode], _ record: HostRecord) throws(HostFailure)
-    {
-        let present = Set(nodes.filter(\.isRegistered).map(\.id))
-        guard record.role == .server, !present.isSubset(of: nodesWithMetadata),
-            let api = driver.kubernetes(.server)
-        else { return }
-        for name in try api.restoreMetadata(of: nodes.map(\.objectName)) {
-            settings.inform("gave the Node \(name) its previous labels, taints and annotations")
-        }
-        nodesWithMetadata = present
-    }
 }

@@ -45,8 +45,8 @@ final class DatastoreHost {
     private var lastPostponement: String = ""
     /// The servers and agents at the last successful probe.
     var lastNodes: [DatastoreNode] = []
-    /// The IDs of the Nodes for which no saved labels are waiting.
-    var nodesWithMetadata: Set<UInt64> = []
+    let keeper: NodeKeeper
+    let steps: ChangeSteps
 
     init(
         settings: ClusterExecutor.Settings, mailbox: CommandMailbox, failures: StepFailures,
@@ -57,6 +57,8 @@ final class DatastoreHost {
         self.failures = failures
         self.report = report
         driver = settings.runner.makeDriver(settings, mailbox.interrupt)
+        keeper = NodeKeeper(driver: driver, settings: settings)
+        steps = ChangeSteps(driver: driver, settings: settings)
         paths = HostPaths(directory: settings.directory, logName: driver.logName)
         service = driver.service(
             child: SupervisedService(
@@ -143,12 +145,15 @@ final class DatastoreHost {
                 report(.leaderMoved)
             case .shareSecret(let recipients): shareSecret(with: recipients)
             case .acceptSecret(let sealed): acceptSecret(sealed)
+            case .step(let step): report(steps.take(step))
             case .retire(let generation):
                 isExpectedToRun = false
                 // Write the marker first, so that a machine that crashes here does not rejoin.
                 try writeFile(leftMarker, Array("generation \(generation)\n".utf8))
+                let credentials = ServerCredentials(driver, settings)
                 try setDataAside(
                     generation: generation, on: .order("an operator ran `cluster leave`"))
+                attend(to: .serverCredentials, credentials.remove)
                 report(.retired)
             }
         } catch {

@@ -11,6 +11,7 @@ extension Datastore {
         kind.isKubernetes = true
         kind.isRestorable = true
         kind.rotatesSecret = true
+        kind.inheritsNodes = true
         // Kubernetes copies a Node's name to the label `kubernetes.io/hostname` (at most 63
         // characters).
         kind.nameLimit = 63
@@ -175,6 +176,14 @@ final class K3sDriver: TokenDriver {
         removeFile(k3s.dropIn)
     }
 
+    var serverCredentials: ServerCredentials.Layout? {
+        ServerCredentials.Layout(
+            authority: try? readFile(k3s.agentCAFile), parent: k3s.dataDirectory,
+            authorityFile: "tls/server-ca.crt",
+            // The directory with the certificate goes last, so that an interrupted deletion continues.
+            secrets: ["token", "agent-token", "cred", "tls"])
+    }
+
     // MARK: - Configuration
 
     /// Creates the tokens and settings, or keeps those of an earlier attempt.
@@ -275,7 +284,7 @@ final class K3sDriver: TokenDriver {
         var dropIn = K3sPlan.DropIn(
             role: record.role, identity: record.identity, interface: k3s.interface,
             tokenFile: isServer ? secretFile : agentSecretFile)
-        dropIn.nodeName = takeover?.keptNodeName
+        dropIn.nodeName = takeover?.keptNodeName ?? record.inheritedName
         dropIn.isBootstrapping = record.phase == .bootstrapping
         if !dropIn.isBootstrapping {
             let others = servers.filter { $0 != record.address }
@@ -295,7 +304,9 @@ final class K3sDriver: TokenDriver {
             agentSettings.removeLateDropIn()
             serverToken.backdatePasswordFile()
             // An adopted server may have joined its cluster with this key.
-            if dropIn.isBootstrapping, dropIn.nodeName != nil { dropIn.cancelledKeys = ["server"] }
+            if dropIn.isBootstrapping, takeover?.keptNodeName != nil {
+                dropIn.cancelledKeys = ["server"]
+            }
             dropIn.agentTokenFile = agentSecretFile
             dropIn.settings = try sharedSettings.lines()
             if let isOn = cluster.supervisorMetrics {
@@ -368,13 +379,13 @@ final class K3sDriver: TokenDriver {
     func checkHealth(_ record: HostRecord) throws(HostFailure) {}
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [DatastoreNode] {
-        let own = record.role == .agent ? takeover?.keptNodeName ?? record.name : nil
+        let own = record.role == .agent ? record.nodeName(in: directory) : nil
         let nodes = DatastoreNode.applyingNameLabels(try control(record.role).nodes(own: own))
         // The Nodes' labels and conditions are the next best source.
         guard record.role == .server, let members = try? etcd?.members(at: record.address) else {
             return nodes
         }
-        return combine(nodes, with: members)
+        return try control(.server).namingHeirs(combine(nodes, with: members))
     }
 
     func combine(_ nodes: [DatastoreNode], with members: [DatastoreMember]) -> [DatastoreNode] {
@@ -385,7 +396,9 @@ final class K3sDriver: TokenDriver {
 
     func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { control(role) }
 
-    func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool { node.name == record.name }
+    func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool {
+        node.name == record.name || node.objectName == record.inheritedName
+    }
 
     // MARK: - Other machines
 

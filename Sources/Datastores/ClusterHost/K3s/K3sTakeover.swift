@@ -30,7 +30,9 @@ struct K3sTakeover {
     /// Seconds; K3s stops its etcd and its containerd first.
     private static let stopLimit: Int = 60
 
-    var nameFile: String { directory + ".node-name" }
+    static func nameFile(beside directory: String) -> String { directory + ".node-name" }
+
+    var nameFile: String { Self.nameFile(beside: directory) }
     private var marker: String { directory + ".adopting" }
 
     var isUnderWay: Bool { fileExists(marker) }

@@ -68,7 +68,7 @@ package struct K3sUpgrade: Sendable {
     func kubeletStatus() throws(HostFailure) -> KubeletStatus {
         let record = try HostRecord(in: directory)
         let control = k3s.api(record.role, interrupt: -1)
-        let name = K3sTakeover(k3s: k3s, directory: directory).keptNodeName ?? record.name
+        let name = record.nodeName(in: directory)
         guard let node = try control.get(.nodes, name, as: KubernetesNode.self) else {
             throw HostFailure("the Node \(name) does not exist")
         }

@@ -15,6 +15,8 @@ package struct KubeadmConfiguration: Sendable {
     /// Facts about this machine. They become flags, because the kubelet's file is cluster-wide.
     package var needsCgroupfs: Bool = false
     package var hasSwap: Bool = false
+    /// See ``HostRecord/inheritedName``.
+    package var inheritedName: String?
 
     /// The same ranges as K3s uses.
     private static let defaultPodSubnet: String = "10.42.0.0/16"
@@ -137,7 +139,10 @@ package struct KubeadmConfiguration: Sendable {
             cluster["apiServer"] = ["certSANs": ["*.\(endpoint.zone)"]]
         }
         let documents =
-            [document("InitConfiguration", initial), document("ClusterConfiguration", cluster)]
+            [
+                labeled(document("InitConfiguration", initial), machine),
+                document("ClusterConfiguration", cluster),
+            ]
             + Self.componentKinds.compactMap { overrides[$0] }
         return documents.map { $0.text + "\n" }.joined(separator: "---\n")
     }
@@ -161,7 +166,7 @@ package struct KubeadmConfiguration: Sendable {
                 "certificateKey": .string(key),
             ]
         }
-        return document("JoinConfiguration", join).text + "\n"
+        return labeled(document("JoinConfiguration", join), machine).text + "\n"
     }
 
     /// The configuration for `kubeadm config images`.
@@ -191,13 +196,27 @@ package struct KubeadmConfiguration: Sendable {
             flags.append(["name": "fail-swap-on", "value": "false"])
         }
         return [
-            "name": .string(machine.name),
+            "name": .string(inheritedName ?? machine.name),
             // A site of three machines has no others to run its pods.
             "taints": [],
             "kubeletExtraArgs": .array(flags),
             // The driver checks for etcd data itself, and keeps replaced data in this directory.
             "ignorePreflightErrors": ["DirAvailable--var-lib-etcd"],
         ]
+    }
+
+    /// Adds the label of an inherited Node to those that the operator has set.
+    private func labeled(_ document: JSONValue, _ machine: HostIdentity) -> JSONValue {
+        guard inheritedName != nil,
+            case .array(let flags)? = document["nodeRegistration"]?["kubeletExtraArgs"]
+        else { return document }
+        let labels =
+            flags.filter { $0["name"]?.string == "node-labels" }.compactMap { $0["value"]?.string }
+            + ["\(DatastoreNode.nameLabel)=\(machine.name)"]
+        let flag: JSONValue = [
+            "name": "node-labels", "value": .string(labels.joined(separator: ",")),
+        ]
+        return document.merging(["nodeRegistration": ["kubeletExtraArgs": [flag]]])
     }
 
     private func document(_ kind: String, _ members: [String: JSONValue]) -> JSONValue {

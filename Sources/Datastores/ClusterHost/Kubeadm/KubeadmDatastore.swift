@@ -10,6 +10,7 @@ extension Datastore {
         kind.isKubernetes = true
         kind.isRestorable = true
         kind.needsPodNetwork = true
+        kind.inheritsNodes = true
         // Kubernetes copies a Node's name to the label `kubernetes.io/hostname` (at most 63
         // characters).
         kind.nameLimit = 63

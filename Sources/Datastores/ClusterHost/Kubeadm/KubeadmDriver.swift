@@ -96,6 +96,16 @@ final class KubeadmDriver: TokenDriver {
         try KubeadmFiles.moveAside(into: "fenced-g\(generation)")
     }
 
+    var serverCredentials: ServerCredentials.Layout? {
+        ServerCredentials.Layout(
+            authority: try? readFile(KubeadmFiles.authority),
+            parent: KubeadmFiles.adminKubeconfig.parentPath, authorityFile: "pki/ca.crt",
+            secrets: [
+                "admin.conf", "super-admin.conf", "controller-manager.conf", "scheduler.conf",
+                "pki",
+            ])
+    }
+
     // MARK: - Starting
 
     func prepareBootstrap(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
@@ -181,7 +191,7 @@ final class KubeadmDriver: TokenDriver {
     /// The kubelet keeps one numbered file for each start of a container.
     func etcdOutput(_ record: HostRecord) -> String? {
         let logs = directoryEntries(KubeadmFiles.podLogs)
-            .filter { $0.hasPrefix("kube-system_etcd-\(record.name)_") }
+            .filter { $0.hasPrefix("kube-system_etcd-\(record.nodeName(in: directory))_") }
             .map { "\(KubeadmFiles.podLogs)/\($0)/etcd" }
             .flatMap { pod in directoryEntries(pod).map { "\(pod)/\($0)" } }
             .filter { $0.hasSuffix(".log") }
@@ -194,14 +204,17 @@ final class KubeadmDriver: TokenDriver {
     }
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [DatastoreNode] {
-        let nodes = try api(record.role).nodes(own: nil)
+        let nodes = DatastoreNode.applyingNameLabels(try api(record.role).nodes(own: nil))
         guard record.role == .server else { return nodes }
-        return combine(nodes, with: try etcdClient.members(at: [record.address]))
+        return try api(.server).namingHeirs(
+            combine(nodes, with: try etcdClient.members(at: [record.address])))
     }
 
     func kubernetes(_ role: DatastoreRole) -> KubernetesClient? { api(role) }
 
-    func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool { node.name == record.name }
+    func isOwn(_ node: DatastoreNode, _ record: HostRecord) -> Bool {
+        node.name == record.name || node.objectName == record.inheritedName
+    }
 
     func connectPods(of nodes: [DatastoreNode], _ record: HostRecord) throws(HostFailure) {
         let network = PodNetwork(
@@ -225,12 +238,12 @@ final class KubeadmDriver: TokenDriver {
     func remove(_ node: DatastoreNode, _ record: HostRecord) throws(HostFailure) {
         try etcd?.removeMember(of: node, own: record.address)
         try api(.server).removeAgentTokens(of: node.name)
-        try api(.server).delete(.nodes, node.name)
+        try api(.server).delete(.nodes, node.objectName)
     }
 
     func isSilent(_ node: DatastoreNode, at now: BootInstant) -> Bool {
         heartbeats.isSilent(
-            node.name, renewal: api(.server).leaseRenewal(of: node.name), at: now)
+            node.name, renewal: api(.server).leaseRenewal(of: node.objectName), at: now)
     }
 
     private func api(_ role: DatastoreRole) -> KubernetesClient {

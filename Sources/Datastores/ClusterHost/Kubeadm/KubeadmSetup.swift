@@ -32,7 +32,7 @@ struct KubeadmSetup {
     func prepareInit(_ record: HostRecord) throws(HostFailure) {
         guard !isFinished else { return }
         try writeInitFile(record, to: initFile)
-        try PodNetwork.store(subnet: try configuration().podSubnet, in: directory)
+        try PodNetwork.store(subnet: try configuration(for: record).podSubnet, in: directory)
         // The checks reject the files of an earlier attempt, which passed them already.
         guard !fileExists(KubeadmFiles.adminKubeconfig), !fileExists(KubeadmFiles.writeAheadLog)
         else { return }
@@ -99,7 +99,7 @@ struct KubeadmSetup {
     private func finish(_ record: HostRecord, _ api: KubernetesClient) throws(HostFailure) {
         if record.role == .server {
             try api.patch(
-                .nodes, record.name,
+                .nodes, record.nodeName(in: directory),
                 ["metadata": ["labels": ["node-role.kubernetes.io/etcd": "true"]]])
         }
         try writeFile(finishedMarker, [])
@@ -176,7 +176,7 @@ struct KubeadmSetup {
         let server = try apiAddress(record)
         try writeFile(
             discoveryFile, Array(KubeadmConfiguration.discoveryText(grant, server: server).utf8))
-        let text = try configuration().joinText(
+        let text = try configuration(for: record).joinText(
             record.identity, grant, discoveryFile: discoveryFile)
         try writeFile(joinFile, Array(text.utf8))
         // Otherwise a worker's kubelet logs an error every second.
@@ -274,7 +274,7 @@ struct KubeadmSetup {
     ) throws(HostFailure) {
         let endpoint = KubeadmConfiguration.Endpoint(
             address: try apiAddress(record), zone: setup.zone)
-        let text = try configuration().initText(
+        let text = try configuration(for: record).initText(
             record.identity, version: try kubeadm.version().text,
             endpoint: isLocal ? nil : endpoint, certificateKey: certificateKey)
         try writeFile(file, Array(text.utf8))
@@ -287,9 +287,10 @@ struct KubeadmSetup {
         return address
     }
 
-    private func configuration() throws(HostFailure) -> KubeadmConfiguration {
+    private func configuration(for record: HostRecord) throws(HostFailure) -> KubeadmConfiguration {
         do {
             var configuration = try KubeadmConfiguration.load()
+            configuration.inheritedName = record.inheritedName
             configuration.needsCgroupfs = Containerd.installed?.needsCgroupfs ?? false
             configuration.hasSwap =
                 ((try? readText("/proc/swaps")) ?? "").split(separator: "\n").count > 1

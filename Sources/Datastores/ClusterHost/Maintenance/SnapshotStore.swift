@@ -32,6 +32,7 @@ struct SnapshotStore {
     let directory: String
 
     private static let scheduledPrefix: String = "etcd-"
+    private static let seriesSeconds: UInt64 = 600
     /// Keeps one snapshot from removing the draft of another, or using the same name.
     private static let lock: Mutex<Void> = Mutex(())
 
@@ -55,6 +56,14 @@ struct SnapshotStore {
     {
         let label = version.text.replacing("+", with: "-")
         return try saveNext("before-upgrade-", label: isSafeName(label) ? "-" + label : "", at: now)
+    }
+
+    /// Takes one snapshot for a series of planned changes. These are pruned separately.
+    func saveBeforeChange(at now: UInt64) throws(HostFailure) {
+        let prefix = "before-change-"
+        let last = files(prefix).map(\.number).max()
+        guard last.map({ $0 > now || now - $0 >= Self.seriesSeconds }) ?? true else { return }
+        try saveNext(prefix, at: now)
     }
 
     /// Takes a snapshot that is never pruned.

@@ -94,7 +94,7 @@ extension Cluster {
             "bootstrap vote decided: \(statement.register) of generation \(statement.generation), "
                 + "\(certificate.votes.count) signatures")
         let key = "\(Cluster.decisionPrefix)\(statement.register)/\(statement.generation)"
-        context.emit(.clusterFact(key: key, value: certificate.encoded))
+        context.publishFact(key, certificate.encoded)
     }
 
     /// Registers the signers of the cluster's certificate that this node cannot verify itself. See

@@ -28,7 +28,7 @@ extension Cluster {
         case .send(let node, let message):
             context.emit(.frame(ControlFrame(kind: .cluster, body: message), to: node))
         case .publish(let key, let value):
-            context.emit(.clusterFact(key: key, value: value))
+            context.publishFact(key, value)
         case .bootstrapReady(let caHash, let facts):
             context.emit(.datastoreFounded(caHash: caHash, facts))
         case .bootstrapFailed(let reason):

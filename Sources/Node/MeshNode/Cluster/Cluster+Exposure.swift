@@ -94,7 +94,7 @@ extension Cluster {
             datastore: kind.name,
             nodes: (earlier + reported.flatMap(\.nodes)).filter { seen.insert($0).inserted } + own)
         guard history != former else { return }
-        context.emit(.clusterFact(key: ServerHistory.key, value: history.encoded))
+        context.publishFact(ServerHistory.key, history.encoded)
     }
 
     private func serverHistories(_ records: Records) -> [ServerHistory] {

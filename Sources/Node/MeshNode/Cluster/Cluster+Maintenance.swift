@@ -39,6 +39,9 @@ package struct Maintenance: Sendable {
             earlier(upgrade?.deadline, participant?.deadline))
     }
 
+    /// What these state machines want from the planner.
+    var changes: [PlannedChange] { [participant?.change, renewal?.change].compactMap(\.self) }
+
     mutating func entryChanged(key: String) {
         restore?.entryChanged(key: key)
         participant?.entryChanged(key: key)
@@ -73,7 +76,6 @@ extension Cluster {
         of part: MaintenancePart, with result: MaintenanceResult, _ machines: MachineDirectory,
         _ records: Records, _ context: inout StepContext
     ) {
-        let now = context.now.boot
         stepMaintenance(part, machines, records, &context) { state, view, results in
             switch part {
             case .restore:
@@ -81,7 +83,7 @@ extension Cluster {
                 state.restore?.advance(view, into: &results)
             case .upgrade: state.upgrade?.finishTask(result, view, into: &results)
             case .upgradeParticipant: state.participant?.finishTask(result, view, into: &results)
-            case .renewal: state.renewal?.finishTask(result, at: now)
+            case .renewal: state.renewal?.finishTask(result)
             }
         }
     }
@@ -103,23 +105,12 @@ extension Cluster {
             }
         }
         if context.isDue(maintenance.renewal?.deadline) {
-            advanceRenewal(machines, records, &context)
-        }
-    }
-
-    private mutating func advanceRenewal(
-        _ machines: MachineDirectory, _ records: Records, _ context: inout StepContext
-    ) {
-        let session = maintenance.renewal?.leaseSession
-        let status = session.map { requestUpgradeLease($0, machines, &context) }
-        let (now, random) = (context.now, context.random.next())
-        stepMaintenance(.renewal, machines, records, &context) { state, view, results in
-            state.renewal?.advance(
-                CertificateRenewal.Conditions(view, wallTime: UInt64(clamping: now.wall.seconds)),
-                holdsLease: status == .held, random: random, at: now.boot, into: &results)
-        }
-        if let session, maintenance.renewal?.leaseSession == nil {
-            _ = lease(UpgradeCoordinator.leaseName, session: session, isOver: true, &context)
+            let now = context.now
+            stepMaintenance(.renewal, machines, records, &context) {
+                let conditions = CertificateRenewal.Conditions(
+                    $1, wallTime: UInt64(clamping: now.wall.seconds))
+                $0.renewal?.advance(conditions, at: now.boot, into: &$2)
+            }
         }
     }
 
@@ -145,7 +136,7 @@ extension Cluster {
             return .missing(reason: machines.text(of: status, at: context.now.boot))
         }
         return .missing(
-            reason: "\(machines.hostnames[holder] ?? holder.short) is upgrading or restarting K3s")
+            reason: "\(machines.hostnames[holder] ?? holder.short) is upgrading K3s")
     }
 
     private mutating func stepMaintenance(
@@ -156,7 +147,12 @@ extension Cluster {
         let view = maintenanceView(machines, records, at: context.now)
         var results: [MaintenanceAction] = []
         let watch = maintenance.restore?.watch
+        let changes = maintenance.changes
         body(&maintenance, view, &results)
+        for change in PlannedChange.allCases
+        where changes.contains(change) != maintenance.changes.contains(change) {
+            stepCoordinator(.request(change, isWanted: !changes.contains(change)), &context)
+        }
         let next = maintenance.restore?.watch
         if watch?.history != next?.history || watch?.isKept != next?.isKept {
             context.revisions.datastore &+= 1
@@ -166,7 +162,7 @@ extension Cluster {
             case .run(let task): context.act(.maintenance(.run(task, for: part)))
             case .publish(let key, let value):
                 guard view.entries[key]?[node] != value else { continue }
-                context.emit(.clusterFact(key: key, value: value))
+                context.publishFact(key, value)
             case .reply(let rejection):
                 guard let command = maintenance.commands.removeValue(forKey: part) else {
                     continue
@@ -184,6 +180,7 @@ extension Cluster {
     ) -> MaintenanceView {
         var view = MaintenanceView(node: node, cluster: coordinator.view, at: now.boot)
         view.roster = coordinator.roster(at: now.boot)
+        view.granted = coordinator.turn.flatMap { $0.phase == .changing ? $0.change : nil }
         let others = HistorySurvey(self, members: machines.members, records, at: now.wall)
             .facts(of: bootstrap).filter { $0.key != node }.mapValues(\.history)
         view.histories = others.mapValues(\.mark)

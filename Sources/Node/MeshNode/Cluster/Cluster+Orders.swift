@@ -18,7 +18,7 @@ extension Cluster {
             .warning,
             "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
         let key = "\(Cluster.resetPrefix)\(reset.generation)"
-        context.emit(.clusterFact(key: key, value: reset.encoded))
+        context.publishFact(key, reset.encoded)
         context.emit(.bootstrapChosen)
     }
 
@@ -27,7 +27,7 @@ extension Cluster {
             .warning,
             "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
         let key = "\(Cluster.choicePrefix)\(choice.generation)"
-        context.emit(.clusterFact(key: key, value: choice.encoded))
+        context.publishFact(key, choice.encoded)
         // A certificate that was rejected as conflicting may be valid now.
         context.emit(.bootstrapChosen)
     }
@@ -45,13 +45,12 @@ extension Cluster {
         context.log(.notice, "the owner key \(event) (generation \(generation))")
         // A node keeps only the newest of each kind.
         let kind = appointment.duty.isFounder ? "founder" : "\(appointment.duty.rawValue)"
-        context.emit(
-            .clusterFact(key: Cluster.appointmentPrefix + kind, value: appointment.encoded))
+        context.publishFact(Cluster.appointmentPrefix + kind, appointment.encoded)
         context.emit(.bootstrapChosen)
     }
 
     mutating func publish(_ statement: Supersession, _ context: inout StepContext) {
-        context.emit(.clusterFact(key: Cluster.supersessionKey, value: statement.encoded))
+        context.publishFact(Cluster.supersessionKey, statement.encoded)
         guard statement.kind == .choice else { return }
         maintenance.restore?.historiesChanged()
         context.log(
@@ -61,7 +60,7 @@ extension Cluster {
     }
 
     func publish(_ objection: Objection?, _ context: inout StepContext) {
-        context.emit(.clusterFact(key: Cluster.objectionKey, value: objection?.encoded ?? []))
+        context.publishFact(Cluster.objectionKey, objection?.encoded ?? [])
     }
 
     mutating func historyChanged(

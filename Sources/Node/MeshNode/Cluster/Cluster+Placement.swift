@@ -34,7 +34,7 @@ extension Cluster {
             addPaths(to: &fact, previous: previous, reachability, peering, at: context.now.boot)
         }
         guard fact != stored else { return }
-        context.emit(.clusterFact(key: ClusterFactKey.site, value: fact.encoded))
+        context.publishFact(ClusterFactKey.site, fact.encoded)
     }
 
     private func addPublicAddress(

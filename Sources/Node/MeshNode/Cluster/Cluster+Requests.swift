@@ -37,6 +37,11 @@ extension Cluster {
         if case .failure(.blocked(let error)) = stepCoordinator(.rejoin, &context) { throw error }
     }
 
+    /// Asks for a turn to reboot this machine, or cancels that request.
+    package mutating func requestReboot(isWanted: Bool, _ context: inout StepContext) {
+        stepCoordinator(.request(.reboot, isWanted: isWanted), &context)
+    }
+
     /// Retries a failed start of the datastore without waiting for the backoff.
     package mutating func retry(_ context: inout StepContext) {
         _ = stepCoordinator(.retry, &context)

@@ -44,7 +44,7 @@ extension Node {
         clusterSearch.note(evidence)
         stale.insert(.clusterSearch)
         context.log(.notice, "the mesh already has a cluster: \(evidence.text)")
-        context.emit(.clusterFact(key: ClusterEvidence.key, value: [evidence.rawValue]))
+        context.publishFact(ClusterEvidence.key, [evidence.rawValue])
     }
 
     /// Stops the candidates that have the original token, and meet this machine first.
@@ -52,8 +52,7 @@ extension Node {
         guard configuration.token.isFromCluster, cluster.bootstrapping.dependsOnPriorCluster,
             !hasPublishedEvidence
         else { return }
-        context.emit(
-            .clusterFact(key: ClusterEvidence.key, value: [ClusterEvidence.token.rawValue]))
+        context.publishFact(ClusterEvidence.key, [ClusterEvidence.token.rawValue])
     }
 
     /// Reads the evidence of another candidate, or of this node's previous run.

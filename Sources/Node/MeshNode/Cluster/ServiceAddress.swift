@@ -63,7 +63,8 @@ extension Cluster {
         var candidates =
             servers.contains(node)
             ? [RouteCandidate(node)]
-            : servers.flatMap { machines.routeCandidate($0, paths, at: now) }
+            : servers.flatMap { machines.routeCandidate($0, paths, at: now) }.avoiding(
+                coordinator.machinesOutOfService)
         // Packets to an absent server start a search for it.
         if candidates.isEmpty {
             candidates = servers.map { RouteCandidate($0, isResponsive: false) }

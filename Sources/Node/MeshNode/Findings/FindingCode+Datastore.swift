@@ -56,7 +56,9 @@ extension FindingCode {
     package static let searchDomainsHidden = Self("search-domains-hidden", .services, .note)
     /// A Kubernetes Service or Ingress has a name in the mesh.
     package static let servicePublished = Self("service-published", .services, .good)
-    /// No machine has a ready pod of a Service.
+    /// A Service has pods, and none has been ready for 30 seconds. Only servers report it.
+    package static let serviceDown = Self("service-down", .services, .problem)
+    /// No machine has a ready pod of a Service, which may have been scaled to zero. Servers do not report it.
     package static let serviceUnready = Self("service-unready", .services, .note)
     /// This server cannot watch Services. Published names keep resolving.
     package static let servicesUnwatched = Self(

@@ -55,6 +55,7 @@ struct DerivationInputs: Sendable {
     let publishedServices: [MeshService]
     let usableServices: [MeshService]
     let apiServers: [NodeID]
+    let machinesOutOfService: Set<NodeID>
     let hasRetiredMachines: Bool
     let hasMachinesForgottenByPeers: Bool
     let sparesListedMachines: Bool
@@ -100,6 +101,7 @@ struct DerivationInputs: Sendable {
         publishedServices = node.services.published
         usableServices = node.services.usable
         apiServers = node.cluster.api.servers
+        machinesOutOfService = node.cluster.coordinator.machinesOutOfService
         hasRetiredMachines = !node.trust.rules.state.forgotten.isEmpty
         hasMachinesForgottenByPeers = !node.forgetting.forgottenByPeers.isEmpty
         sparesListedMachines = node.forgetting.sparesListedMachines

@@ -113,7 +113,9 @@ extension StaleState {
         }
         if old.revisions.summary != new.revisions.summary { insert(.site) }
         if old.revisions.services != new.revisions.services { insert(.services) }
-        if old.revisions.paths != new.revisions.paths || old.apiServers != new.apiServers {
+        if old.revisions.paths != new.revisions.paths || old.apiServers != new.apiServers
+            || old.machinesOutOfService != new.machinesOutOfService
+        {
             insert(.serviceRoutes)
         }
         if old.publishedServices != new.publishedServices { insert(.serviceRoutes, .routes) }

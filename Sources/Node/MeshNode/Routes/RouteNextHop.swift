@@ -40,6 +40,14 @@ package struct RouteCandidate: Hashable, Sendable {
     }
 }
 
+extension [RouteCandidate] {
+    /// Omits these machines, if another one responds.
+    func avoiding(_ machines: Set<NodeID>) -> [RouteCandidate] {
+        let others = filter { !machines.contains($0.machine) }
+        return others.contains(where: \.isResponsive) ? others : self
+    }
+}
+
 /// The machine that gets the new flows to a subnet, a Service or the Kubernetes API.
 ///
 /// 1. An unresponsive machine is replaced by one that has responded since. Until then, the fault

@@ -52,7 +52,7 @@ extension Node {
     {
         let scope = machines.settings.loadBalancer
         if scope != publishedScope(of: id) {
-            context.emit(.clusterFact(key: Self.scopeKey, value: Array(scope.rawValue.utf8)))
+            context.publishFact(Self.scopeKey, Array(scope.rawValue.utf8))
         }
         var isCurrent = true
         for (key, content) in zip(ServiceShard.keys, ServiceShard.contents(of: list).contents) {
@@ -61,7 +61,7 @@ extension Node {
                 continue
             }
             isCurrent = isCurrent && shard.content == content
-            context.emit(.clusterFact(key: key, value: shard.encoded))
+            context.publishFact(key, shard.encoded)
         }
         return isCurrent
     }

@@ -32,7 +32,10 @@ extension Services {
             let clusterIPs, let range = clusterIPs.prefixes.first
         else { return [:] }
         let candidates = nextHopCandidates(machines, paths, at: now)
-        var offers = [range: clusterIPs.machines.compactMap { candidates[$0] }]
+        var offers = [
+            range: clusterIPs.machines.compactMap { candidates[$0] }.avoiding(
+                cluster.coordinator.machinesOutOfService)
+        ]
         for machine in cluster.servers + cluster.coordinator.view.agents.map(\.node) {
             guard let member = machines.members[machine] else { continue }
             for network in member.facts.podNetworks ?? []

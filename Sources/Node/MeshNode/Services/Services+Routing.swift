@@ -6,8 +6,8 @@ import WireGuard
 extension Services {
     /// Selects a machine for each address, as for a subnet with several routers.
     mutating func route(
-        besides guests: GuestTable, _ machines: MachineDirectory, _ paths: PathFinder,
-        at now: BootInstant
+        besides guests: GuestTable, _ cluster: Cluster, _ machines: MachineDirectory,
+        _ paths: PathFinder, at now: BootInstant
     ) {
         guard !published.isEmpty || !usable.isEmpty else { return }
         let holders = assignAddresses(
@@ -27,6 +27,7 @@ extension Services {
             var served = all
             served.removeServices(onlyOn: gone)
             let ready = served.machines { candidates[$0] != nil }.compactMap { candidates[$0] }
+                .avoiding(cluster.coordinator.machinesOutOfService)
             let own = ready.filter { $0.machine == machines.id }
             let hop = RouteNextHop.choose(
                 among: own.isEmpty ? ready : own, current: former[address], at: now)

@@ -173,10 +173,14 @@ extension NodeStatus {
         case .ready where cluster.isServing, .joined where cluster.isServing:
             let servers = cluster.members.count { $0.isVoter && $0.isStarted }
             let agents = cluster.agents.count
+            let offline = cluster.findings.count { $0.has(.agentDown) }
+            let size = "\(servers) server\(servers == 1 ? "" : "s"), "
+            let total = "\(agents) agent\(agents == 1 ? "" : "s")"
             return Diagnostic(
                 .clusterHealthy,
-                "the cluster is healthy: \(servers) server\(servers == 1 ? "" : "s"), "
-                    + "\(agents) agent\(agents == 1 ? "" : "s")")
+                offline == 0
+                    ? "the cluster is healthy: \(size)\(total)"
+                    : "the datastore works: \(size)\(agents - offline) of \(total) online")
         case .refused, .fenced, .alarm:
             return Diagnostic(
                 .clusterRefused, "this node will not bootstrap or join a cluster\(suffix)",

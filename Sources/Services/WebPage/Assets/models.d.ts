@@ -15,6 +15,7 @@ interface Status {
     sites?: { name: string; machines: string[] }[];
     servers?: number; serversResponding?: number; snapshotAgeSeconds?: number; findings?: Finding[];
     offSiteBackupAgeSeconds?: number;
+    changes?: { id: string; hostname: string; change: string; phase: string; waitingFor: string }[];
   };
   routes?: Route[];
   services?: { id: string; kind: string; names: string[]; addresses: string[]; ports: string[]; readyMachines?: string[] }[];

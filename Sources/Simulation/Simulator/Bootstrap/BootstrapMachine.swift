@@ -91,7 +91,7 @@ final class BootstrapMachine {
     var bootstrapDeadline: BootInstant? { bootstrapping?.deadlineInPlace() }
     var clusterDeadline: BootInstant? { cluster.deadlineInPlace() }
 
-    /// Returns this machine as another node's planner sees it.
+    /// Returns this machine as another node's coordinator sees it.
     func peer(isAlive: Bool, mayServe: Bool) -> ClusterPeer {
         ClusterPeer(
             id: identity, staticKey: BootstrapMachine.key(number),

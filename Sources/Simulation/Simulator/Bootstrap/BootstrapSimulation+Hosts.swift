@@ -52,7 +52,7 @@ extension BootstrapSimulation {
             switch command {
             case .found, .startJoined, .startAgent, .restartExisting, .admit, .adopt, .inspect,
                 .makeRequest, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
-                .acceptSecret:
+                .acceptSecret, .step:
                 if case .found = command, machine.random.next() & 1 == 0 {
                     // The interrupted start may already have written data to disk.
                     _ = perform(command, on: machine)

@@ -92,7 +92,7 @@ extension BootstrapSimulation {
             case .becomeVoter: effects.append(.becomeVoter)
             case .alarm(let cause, let text):
                 effects.append(.alarm(text, advisesReset: cause == .conflictingValues))
-            // The planner issues the host commands, based on the summary below.
+            // The coordinator issues the host commands, based on the summary below.
             case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .appointed, .superseded,
                 .objection, .dropped:
                 break

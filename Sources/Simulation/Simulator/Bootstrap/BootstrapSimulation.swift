@@ -4,7 +4,7 @@ import MeshBase
 import MeshNode
 import SimulationSupport
 
-/// A deterministic simulation of the bootstrap and planner state machines, with a virtual network,
+/// A deterministic simulation of the bootstrap and coordinator state machines, with a virtual network,
 /// clocks, disks and datastores.
 ///
 /// The state machines are those of a real node. Only the signatures are simplified

@@ -164,7 +164,7 @@ package final class NodeLogReplay {
     ) -> [String] {
         var actions: [ClusterAction] = []
         var refusal: ClusterCommandError?
-        // The planner does not use the wall clock.
+        // The coordinator does not use the wall clock.
         let now = Now(boot: now, wall: WallTime(seconds: 0))
         do throws(ClusterCommandError) {
             try withCoreContext(at: now, random: &random, into: &actions) {
@@ -306,6 +306,8 @@ extension NodeLogReplay {
         case .serverTarget(let target):
             tell("the admin log sets \(target.map { "\($0.servers)" } ?? "no number of") servers")
         case .leave: tell("an operator runs `cluster leave`")
+        case .request(let change, let isWanted):
+            tell("the node \(isWanted ? "asks for" : "withdraws") the planned change \(change)")
         case .retry: tell("an operator runs `reload`")
         case .rejoin: tell("an operator runs `cluster rejoin`")
         case .remove(let machine): tell("an operator runs `cluster remove \(machine)`")

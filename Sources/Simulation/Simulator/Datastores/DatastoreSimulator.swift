@@ -47,7 +47,7 @@ struct SimulatedHost {
         case .startAgent, .restartExisting: .milliseconds(300)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .adopt, .makeRequest, .probe,
             .evict,
-            .expel, .retire, .moveLeader, .shareSecret, .acceptSecret:
+            .expel, .retire, .moveLeader, .shareSecret, .acceptSecret, .step:
             .milliseconds(20)
         }
     }
@@ -64,7 +64,7 @@ struct SimulatedHost {
             return .postponed(
                 joiner: admission.joiner.node, nonce: admission.nonce, .unhealthy)
         case .probe: return .unobservable(reason: reason)
-        case .adopt, .makeRequest, .evict, .expel, .retire, .moveLeader:
+        case .adopt, .makeRequest, .evict, .expel, .retire, .moveLeader, .step:
             return .failed(reason: reason)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .shareSecret, .acceptSecret:
             return nil
@@ -103,7 +103,7 @@ package final class DatastoreSimulator: SimulationPart {
             case .startJoined, .startAgent, .restartExisting:
                 schedule(.startFailed(.transient, reason: "interrupted"), on: machine)
             case .admit, .adopt, .inspect, .makeRequest, .probe, .evict, .expel, .retire,
-                .moveLeader:
+                .moveLeader, .step:
                 schedule(.failed(reason: "interrupted"), on: machine)
             case .release, .setAside, .stop, .extendDeadline, .shareSecret, .acceptSecret:
                 if let report = perform(command, on: machine) { schedule(report, on: machine) }
@@ -157,6 +157,7 @@ package final class DatastoreSimulator: SimulationPart {
         case .probe where lacksQuorum(on: machine):
             return simulation.datastores.probeWithoutQuorum(on: node, data: machine.disk.datastore)
         case .probe: electLeaderIfLost(machine)
+        case .step(.reboot): reboot(machine, node)
         case .admit where lacksQuorum(on: machine), .expel where lacksQuorum(on: machine):
             return .failed(reason: "no quorum")
         case .found(let identity, _, _, _): machine.disk.clusterAddress = identity.ipv4

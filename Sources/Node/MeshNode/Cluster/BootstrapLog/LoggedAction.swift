@@ -62,6 +62,7 @@ extension HostCommand {
         case .startAgent(let grant): "start-agent \(grant.logText)"
         case .restartExisting(let servers): "restart \(words(servers) { "\($0)" })"
         case .probe: "probe"
+        case .step(let step): "step \(step.logText)"
         case .evict(let memberID): "evict \(memberID)"
         case .expel(let identity, let nonce, _): "expel \(identity.logText) \(word(nonce))"
         case .retire(let generation): "retire \(generation)"
@@ -80,5 +81,16 @@ extension GrantDelivery {
     /// Only the length of the sealed grant is logged.
     fileprivate var logText: String {
         "\(identity.logText) \(word(nonce)) \(sealed.count) \(cluster.text)\(facts.word)"
+    }
+}
+
+extension ChangeStep {
+    fileprivate var logText: String {
+        switch self {
+        case .snapshot: "snapshot"
+        case .drain(let scope, _): "drain-\(scope.rawValue)"
+        case .uncordon: "uncordon"
+        case .reboot: "reboot"
+        }
     }
 }

@@ -157,6 +157,7 @@ extension ClusterInput {
         case .serverTarget(let target):
             "server-target \(target.map { "\($0.version) \($0.servers)" } ?? "-")"
         case .leaseVoters(let nodes): "lease-voters \(words(nodes) { "\($0)" })"
+        case .request(let change, let isWanted): "request \(change.rawValue) \(word(isWanted))"
         case .rejoin: "rejoin"
         case .retry: "retry"
         case .remove(let machine): "remove \(quoted(machine))"
@@ -197,6 +198,8 @@ extension ClusterInput {
                     ServerTarget(version: try words.number(), servers: try words.number())
                 })
         case "lease-voters": self = .leaseVoters(try words.nodes())
+        case "request":
+            self = .request(try words.code(PlannedChange.self), isWanted: try words.flag())
         case "rejoin": self = .rejoin
         case "retry": self = .retry
         case "remove": self = .remove(machine: try words.text())

@@ -30,6 +30,7 @@ extension HostReport {
         case .expelled(let leaver, let nonce): "expelled \(leaver) \(word(nonce))"
         case .retired: "retired"
         case .leaderMoved: "leader-moved"
+        case .stepTaken(let obstacle): "step-taken \(quoted(obstacle ?? ""))"
         case .secretSealed(let sealed, let node): "secret-sealed \(word(sealed)) \(node)"
         case .stillStarting(let reason): "still-starting \(quoted(reason))"
         case .failed(let reason): "failed \(reason.fields)"
@@ -76,6 +77,9 @@ extension HostReport {
         case "expelled": self = .expelled(try words.node(), nonce: try words.bytes())
         case "retired": self = .retired
         case "leader-moved": self = .leaderMoved
+        case "step-taken":
+            let obstacle = try words.text()
+            self = .stepTaken(obstacle: obstacle.isEmpty ? nil : obstacle)
         case "secret-sealed": self = .secretSealed(try words.bytes(), for: try words.node())
         case "still-starting": self = .stillStarting(reason: try words.text())
         case "failed": self = .failed(reason: try FailureCause(&words))
@@ -146,10 +150,13 @@ extension Observation {
             word(rejectsServerToken), word(isFull), word(leader?.bytes ?? []),
             word(alarm.map { [$0.rawValue] } ?? []), "\(lastStart ?? 0)",
             words(differingServers) { "\($0)" },
+            "\(own.boot) \(word(own.isNodeReady)) \(own.cordon.rawValue)",
         ]
         let count =
-            lastStart != nil || !differingServers.isEmpty
-            ? 6 : alarm != nil ? 4 : leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
+            own != OwnMachine()
+            ? 7
+            : lastStart != nil || !differingServers.isEmpty
+                ? 6 : alarm != nil ? 4 : leader != nil ? 3 : isFull ? 2 : rejectsServerToken ? 1 : 0
         return ([word(isHealthy), members, agents, clients] + trailing.prefix(count))
             .joined(separator: " ")
     }
@@ -179,5 +186,9 @@ extension Observation {
         let start: UInt64 = try words.number()
         lastStart = start == 0 ? nil : start
         differingServers = try words.list { words throws(LogParseError) in try words.address() }
+        guard !words.isAtEnd else { return }
+        own.boot = try words.number()
+        own.isNodeReady = try words.flag()
+        own.cordon = try words.code(OwnMachine.Cordon.self)
     }
 }

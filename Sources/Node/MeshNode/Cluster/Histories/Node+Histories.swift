@@ -96,7 +96,7 @@ extension Node {
         let isCurrent =
             value.isEmpty
             ? published.withoutData.contains(id) : published.facts[id]?.encoded == value
-        if !isCurrent { context.emit(.clusterFact(key: HistoryFact.key, value: value)) }
+        if !isCurrent { context.publishFact(HistoryFact.key, value) }
     }
 
     /// - Returns: `nil` to leave the entry as it is.

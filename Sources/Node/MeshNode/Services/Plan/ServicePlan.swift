@@ -70,6 +70,7 @@ package struct ServicePlan: Sendable {
     package internal(set) var services: [MeshService] = []
     package internal(set) var changes: [Change] = []
     package internal(set) var outcomes: [ServiceOutcome] = []
+    package private(set) var unready: [UnreadyService] = []
     /// The claims that the next plan needs.
     package internal(set) var claims: [ObjectReference: String] = [:]
     let environment: Environment
@@ -104,7 +105,9 @@ package struct ServicePlan: Sendable {
             for: Array(exposed.prefix(Self.limit)), among: objects.services, claims: claims)
         assignAddresses(to: &entries)
         for entry in entries { updateExternalIP(of: entry) }
-        publish(entries, machines: readyMachines(in: objects.slices))
+        let ready = readyMachines(in: objects.slices)
+        unready = UnreadyService.list(objects.services) { ready[$0] != nil }
+        publish(entries, machines: ready)
         for source in hosts.prefix(hostLimit) { publish(source, through: entries) }
         let network = [clusterIPs(of: objects.services)].compactMap { $0 }
         services = network + services

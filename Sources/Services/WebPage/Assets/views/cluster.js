@@ -8,6 +8,7 @@ import { consequences, isServing, quorum } from "../impact.js";
 import { isReachable } from "../mesh.js";
 import { clusterProblems } from "../problems.js";
 import { table } from "../table.js";
+import { servicesTable } from "./services.js";
 
 /** @typedef {import("../mesh.js").Mesh} Mesh */
 
@@ -44,7 +45,7 @@ export function clusterStatistic(mesh, href) {
 /** @param {Mesh} mesh */
 export function clusterView(mesh) {
   const { cluster } = mesh.status;
-  const title = heading("Cluster", "The datastore's servers, and how many failures it can tolerate.");
+  const title = heading("Cluster", "Its machines and Services, and how many failures it can tolerate.");
   const { total, needed, spare } = quorum(mesh);
   if (cluster.phase === "none" && !total) {
     return [title, html("div", { class: "card" },
@@ -63,8 +64,15 @@ export function clusterView(mesh) {
           : `Off-site backup: ${ago(cluster.offSiteBackupAgeSeconds)}`)),
     cluster.findings && card("Findings", cluster.findings.map(({ level, text, fix, code }) =>
       finding(findingTones[level], text, fix, code))),
-    total > 0 && simulation(mesh),
+    cluster.changes && card("Planned changes", table("Planned changes", cluster.changes, ({ id }) => id, [
+      { title: "Machine", cell: ({ hostname }) => hostname, isName: true },
+      { title: "Change", cell: ({ change }) => capitalized(change) },
+      { title: "Step", cell: ({ phase }) => capitalized(phase) },
+      { title: "Waiting for", cell: ({ waitingFor }) => waitingFor },
+    ])),
     total > 0 && card("Members", members(mesh)),
+    mesh.status.services && card("Services", servicesTable(mesh.status.services)),
+    total > 0 && simulation(mesh),
     loaded(details, ({ policy, endpoints = [], explanation }) => card("Bootstrap", [
       facts([
         ["Founder", cluster.founder && mesh.nameOf(cluster.founder)],

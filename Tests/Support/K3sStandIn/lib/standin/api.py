@@ -54,8 +54,9 @@ def update(store, key, change):
 
 def merged(old, new):
     """Applies a merge patch (RFC 7386)."""
-    if not (isinstance(old, dict) and isinstance(new, dict)):
+    if not isinstance(new, dict):
         return new
+    old = old if isinstance(old, dict) else {}
     both = {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
     return {key: value for key, value in both.items() if value is not None}
 
@@ -227,9 +228,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def kubernetes(self, method, words, user, is_admin):
         store = self.server.k3s.store
-        if words == ["pods"] and is_admin:
+        # A kubelet may list its own Pods.
+        is_own = self.path.endswith("spec.nodeName%3D" + user.removeprefix("system:node:"))
+        if words == ["pods"] and is_own or words in (["pods"], ["persistentvolumes"]) and is_admin:
             # No container runs here.
-            return self.answer(200, {"kind": "PodList", "apiVersion": "v1", "metadata": {},
+            return self.answer(200, {"kind": "List", "apiVersion": "v1", "metadata": {},
                                      "items": []})
         if words[0] == "nodes":
             prefix, kind, words = NODES, "Node", words[1:]
@@ -262,9 +265,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if value is None:
             return self.status(404, "%s \"%s\" not found" % (kind.lower() + "s", name))
         if method == "PATCH":
-            metadata = self.body()["metadata"]
-            item = update(store, prefix + name, lambda old: old and {
-                **old, "metadata": merged(old["metadata"], metadata)})
+            item = update(store, prefix + name, lambda old: old and merged(old, self.body()))
             return self.answer(200, item) if item else self.status(404, "not found")
         if method == "DELETE":
             if kind == "Node":
