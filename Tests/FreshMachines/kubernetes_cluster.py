@@ -17,6 +17,8 @@ class Cluster:
         self.owner_key = None
         # The server that runs kubectl. Only a rebuild replaces it.
         self.client = "beta"
+        # A machine outside the cluster that runs kubectl instead.
+        self.operator = None
 
     def prepare(self, name, has_unit=True):
         """Boots a new machine and installs the product. Without kubelet.service, the node runs the kubelet itself."""
@@ -24,6 +26,8 @@ class Cluster:
         machine.write("/etc/hostname", name + "\n")
         # A machine that is prepared again under its name is the same hardware.
         machine.write("/serial-number", name + "-7f3a9c52")
+        # A shutdown waits this long for the API server, whose etcd has stopped.
+        machine.write("/etc/systemd/system.conf.d/timeout.conf", "[Manager]\nDefaultTimeoutStopSec=5s\n")
         if not has_unit:
             (machine.files / "lib/systemd/system/kubelet.service").unlink()
         machine.boot()
@@ -45,13 +49,16 @@ class Cluster:
         machine.write("/etc/edgevpn/token", self.token)
         machine.run("chmod 600 /etc/edgevpn/token && systemctl restart edgevpn-swift")
 
+    def console(self):
+        return self.operator or self.machines[self.client]
+
     def get(self, what):
         """Queries the shared API address from the client. Returns no items while that fails."""
-        code, text = self.machines[self.client].try_run(KUBECTL + "get -o json %s 2>/dev/null" % what)
+        code, text = self.console().try_run(KUBECTL + "get -o json %s 2>/dev/null" % what)
         return json.loads(text)["items"] if code == 0 else []
 
     def kubectl(self, arguments):
-        return self.machines[self.client].run(KUBECTL + arguments)
+        return self.console().run(KUBECTL + arguments)
 
     def nodes(self):
         return {node["metadata"]["name"]: node for node in self.get("nodes")}
@@ -59,8 +66,8 @@ class Cluster:
     def node(self, name):
         return next(node for full, node in self.nodes().items() if full.startswith(name + "-"))
 
-    def wait_until_ready(self):
-        """Until Kubernetes lists exactly these machines as Ready, three of them as control-plane nodes."""
+    def wait_until_ready(self, servers=3):
+        """Until Kubernetes lists exactly these machines as Ready, with this many control-plane nodes."""
         for machine in self.machines.values():
             machine.run("edgevpn-swift wait-for cluster --timeout 900", limit=930)
 
@@ -69,14 +76,14 @@ class Cluster:
             labels = [node["metadata"]["labels"] for node in nodes.values()]
             return (sorted(name[:-7] for name in nodes) == sorted(self.machines)
                     and all(map(has_ready_condition, nodes.values()))
-                    and sum("node-role.kubernetes.io/control-plane" in each for each in labels) == 3)
+                    and sum("node-role.kubernetes.io/control-plane" in each for each in labels) == servers)
 
         wait("every Node is Ready", is_ready, limit=300)
 
     def adapt_coredns(self):
         """conda-forge's CoreDNS predates the `disable` option that kubeadm writes."""
         edit = KUBECTL + "-n kube-system get configmap coredns -o json | sed 's/disable [a-z]* cluster.local//g' | " + KUBECTL + "replace -f -"
-        wait("the Corefile is changed", lambda: self.machines[self.client].try_run(edit)[0] == 0)
+        wait("the Corefile is changed", lambda: self.console().try_run(edit)[0] == 0)
         self.kubectl("-n kube-system delete pods -l k8s-app=kube-dns --wait=false")
 
     def check_names(self):

@@ -16,7 +16,7 @@ from machines import CHECKOUT, make_root, run
 
 VERSION = "1.34.3"
 PACKAGES = ["containerd", "runc", "containernetworking-plugins", "iptables", "nftables", "busybox-static", "procps", "dbus",
-            "systemd-resolved"]
+            "systemd-resolved", "restic"]
 
 # The image that the scenario's pods run.
 WORKLOAD = "localhost/busybox:1"

@@ -43,6 +43,8 @@ ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
+cat proc/sys/kernel/random/uuid >run/.boot_id
+mount --bind run/.boot_id proc/sys/kernel/random/boot_id
 hostname "$2"
 mkdir -p .outside
 pivot_root . .outside
@@ -343,6 +345,9 @@ class Machine:
                 return socket.create_connection((address, port), limit)
             finally:
                 enter_network(own)
+
+    def has_shut_down(self):
+        return self.parent.poll() is not None
 
     def set_cable(self, is_plugged):
         run("ip", "-n", self.site.lan, "link", "set", "to-" + self.name, "up" if is_plugged else "down")
