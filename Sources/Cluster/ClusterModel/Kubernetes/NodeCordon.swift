@@ -1,4 +1,4 @@
-/// Whether a Node accepts new pods, and who has stopped that.
+/// Whether a Node is cordoned, and whether the planner or another program cordoned it.
 package struct NodeCordon: Hashable, Sendable {
     /// Marks the planner's own cordon, so that it never undoes another.
     package static let annotation: String = "edgevpn-swift/cordoned"

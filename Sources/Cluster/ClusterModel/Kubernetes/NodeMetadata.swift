@@ -6,8 +6,8 @@ package struct NodeTaint: Codable, Hashable, Sendable {
     package let timeAdded: String?
 }
 
-/// The machine of a Node, and the labels, annotations and taints that operators gave it. They are saved when the Node is
-/// deleted, and given to the next Node of that name.
+/// A Node's machine, and the labels, annotations and taints that operators gave the Node. They are
+/// saved when the Node is deleted, and given to the next Node of that name.
 package struct NodeMetadata: Codable, Hashable, Sendable {
     /// The UID of the deleted Node.
     private var uid: String?
