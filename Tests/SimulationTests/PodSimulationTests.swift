@@ -42,7 +42,7 @@ struct PodSimulationTests {
         world.setPods(here, of: 0)
         world.run(until: world.now + .seconds(5))
         #expect(try pods(world, of: 1) == [])
-        #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .unclaimed(isOld: false)])
+        #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .unclaimed])
         let pod = try #require(IPAddress("10.42.1.7"))
         #expect(world.node(of: 0)?.warning(about: pod) == .notOffered)
 
@@ -55,6 +55,12 @@ struct PodSimulationTests {
         #expect(world.status(of: 1)?.pods.map(\.state) == [.missing, .own])
         // A machine outside the cluster ignores pod networks.
         #expect(world.status(of: 2)?.pods == [])
+
+        var afterRestore = here
+        afterRestore.routes.append(.init(try Self.prefix("10.42.9.0/24"), by: addresses[1]))
+        world.setPods(afterRestore, of: 0)
+        #expect(try pods(world, of: 1) == [theirs])
+        #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .direct])
 
         world.setPods(LocalPods(networks: here.networks), of: 0)
         #expect(try pods(world, of: 1) == [])

@@ -60,16 +60,10 @@ package struct PodModel: Codable, Hashable, Sendable {
                 "Kubernetes routes the subnet to \(address), which is not \(machine)'s "
                 + "address"
             fix = "restart Kubernetes here and on \(machine)"
-        case .unclaimed(let isOld):
+        case .unclaimed:
             state = .unreached
-            reason =
-                isOld
-                ? "\(machine)'s version of edgevpn-swift does not support pod routes"
-                : "\(machine) does not advertise the subnet"
-            fix =
-                isOld
-                ? "update edgevpn-swift on \(machine)"
-                : "check that Kubernetes is running on \(machine) and that its Node has a podCIDR"
+            reason = "\(machine) does not advertise the subnet"
+            fix = "check that Kubernetes is running on \(machine) and that its Node has a podCIDR"
         }
     }
 

@@ -92,11 +92,12 @@ package struct KubernetesClient: Sendable {
     }
 
     /// Applies a merge patch (RFC 7386).
-    func patch(_ resource: Resource, _ name: String, _ patch: JSONValue, mayBeGone: Bool = false)
-        throws(HostFailure)
-    {
+    func patch(
+        _ resource: Resource, _ name: String, _ patch: JSONValue, subresource: String = "",
+        mayBeGone: Bool = false
+    ) throws(HostFailure) {
         let request = HTTPSClient.Request(
-            method: "PATCH", path: resource.path(name),
+            method: "PATCH", path: resource.path(name) + subresource,
             body: ("application/merge-patch+json", patch.text))
         try perform(request, tolerating: mayBeGone ? 404 : nil)
     }

@@ -10,7 +10,6 @@ extension KubernetesClient {
     func nodeName(for admission: Admission, among nodes: [DatastoreNode]) throws(HostFailure)
         -> String?
     {
-
         let (own, registered) = (admission.joiner.name, nodes.filter(\.isRegistered))
         let taken = Set(registered.filter { !$0.isLeaving }.map(\.objectName))
         let former = try formerNodes().filter { !taken.contains($0.name) && isSafeName($0.name) }
@@ -27,11 +26,17 @@ extension KubernetesClient {
     }
 
     /// Makes a Node from a backup this machine's. Its kubelet does not register it again.
-    func takeOverNode(_ name: String, for member: String) throws(HostFailure) {
+    func takeOverNode(_ name: String, for record: HostRecord) throws(HostFailure) {
         try delete(.secrets, name + ".node-password.k3s")
         try patch(
             .nodes, name,
-            ["metadata": ["labels": .object([DatastoreNode.nameLabel: .string(member)])]])
+            ["metadata": ["labels": .object([DatastoreNode.nameLabel: .string(record.name)])]])
+        // K3s' cloud controller needs a minute, in which `kubectl exec` would wait for the lost machine.
+        let addresses: [JSONValue] = [
+            ["type": "InternalIP", "address": .string(record.address.description)],
+            ["type": "Hostname", "address": .string(name)],
+        ]
+        try patch(.nodes, name, ["status": ["addresses": .array(addresses)]], subresource: "/status")
     }
 }
 

@@ -41,8 +41,10 @@ extension Routes {
             addresses.contains($0.gateway) && !claimed.contains($0.network)
         }.map(\.network)
         guard let plugin = local.plugin else {
-            let state = PodStatus.State.unclaimed(isOld: member.facts.podNetworks == nil)
-            return states + unclaimed.map { ($0, state) }
+            // flannel keeps the route to a Node's previous podCIDR if it missed the Node's deletion,
+            // as it does during a restore. No pod has such an address.
+            let isServed = !claimed.isEmpty && claimed.allSatisfy(carried.contains)
+            return states + (isServed ? [] : unclaimed.map { ($0, .unclaimed) })
         }
         // The plugin may not use the podCIDR, which then needs no route.
         let unrouted = states.filter { $0.1 == .missing }.map(\.0)
@@ -83,7 +85,7 @@ package struct PodStatus: Hashable, Sendable {
         /// Kubernetes routes the CIDR via a different mesh address.
         case elsewhere(IPAddress)
         /// Kubernetes routes the CIDR to the machine, but the machine does not claim it.
-        case unclaimed(isOld: Bool)
+        case unclaimed
         /// A plugin runs this machine's pod network.
         case managed(PodPlugin)
         /// A plugin sends the packets without encapsulation, and the mesh does not carry them.
