@@ -196,9 +196,10 @@ let modules: [Target] = [
 
     // Simulation: the second interpreter of a node, without I/O
     module("Simulation/SimulationSupport", ["MeshBase", "Voting"]),
+    module("Simulation/SimulatedEtcd", ["ClusterModel", "MeshBase"]),
     module(
         "Simulation/Simulator",
-        values + cores + ["MeshNode", "RecoveryPlanning", "SimulationSupport"]),
+        values + cores + ["MeshNode", "RecoveryPlanning", "SimulatedEtcd", "SimulationSupport"]),
 
     // Platform: Linux
     module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
@@ -373,7 +374,7 @@ let programs: [Target] = [
 
 /// The tests of other modules, SimulationTests and NamespaceTests cover these modules.
 let testedIndirectly: Set<String> = [
-    "Voting", "Simulator", "SimulationSupport", "DNSService", "BridgedSockets",
+    "Voting", "Simulator", "SimulatedEtcd", "SimulationSupport", "DNSService", "BridgedSockets",
 ]
 
 /// Each target costs seconds to build, so modules with few tests share one.
@@ -391,7 +392,7 @@ let testDependencies: [String: [Target.Dependency]] = [
     "ClusterHost": ["ClusterControl", "ClusterHostProbe"],
     "Bootstrap": ["Leases", "SimulationSupport"],
     "Leases": ["SimulationSupport"],
-    "ClusterControl": ["ClusterFixtures"],
+    "ClusterControl": ["ClusterFixtures", "SimulatedEtcd"],
     "ClusterModel": ["ClusterFixtures"],
     "Cryptography": ["NetAddress", "WireGuard"],
     "DNS": ["CAllocationCounter"],

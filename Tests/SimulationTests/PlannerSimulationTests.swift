@@ -150,10 +150,9 @@ import Testing
     @Test("A machine that does not return stops the other reboots, and doctor reports it")
     func machineStaysDown() throws {
         let world = try cluster()
+        world.hosts.machinesThatFailToBoot = [4]
         world.hosts.requestReboot(of: 4)
-        try world.require("the reboot begins", within: 60) { $0.turn(of: 4)?.phase == .changing }
-        world.run(until: world.now + .milliseconds(300))
-        world.crash(4)
+        try world.require("the reboot begins", within: 60) { $0.node(of: 4) == nil }
         world.hosts.requestReboot(of: 5)
         world.run(until: world.now + .seconds(600))
         #expect(world.hosts.ownMachine(5).boot == 0)

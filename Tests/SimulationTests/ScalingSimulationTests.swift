@@ -74,7 +74,9 @@ import Testing
         try world.perform(on: server) {
             try $0.cluster.moveServers([("n\(server)", "n\(agent)")], $0.machines, &$0.context)
         }
-        try world.require("four servers", within: 60) { $0.serverIDs.count == 4 }
+        try world.require("four servers", within: 60) {
+            $0.node(of: agent)?.cluster.coordinator.isReadyServer == true
+        }
         for index in 0..<4 { world.crash(index, downTime: .seconds(3)) }
         world.run(until: world.now + .seconds(120))
         #expect(world.health(on: server)?.placement.moves.count == 1)

@@ -1,6 +1,7 @@
 import ClusterModel
 import Cryptography
 import MeshBase
+import SimulatedEtcd
 import NetAddress
 
 /// A fake of the datastores that the machines bootstrap and join.
@@ -10,7 +11,7 @@ import NetAddress
 package struct SimulatedDatastores {
     struct Cluster {
         var founder: NodeID
-        var members: [DatastoreMember] = []
+        var etcd: EtcdMembership
         var agents: [ClusterAgent] = []
         var isReleased = false
         /// The leader's member ID.
@@ -20,6 +21,11 @@ package struct SimulatedDatastores {
         var branch: Int = 0
         /// The members of each other history. Those admit and remove no machine.
         var branches: [SimulatedHistories.History: [DatastoreMember]] = [:]
+
+        var members: [DatastoreMember] {
+            get { etcd.members }
+            set { etcd.members = newValue }
+        }
 
         func wanted(_ identity: ClusterIdentity) -> SimulatedHistories.History {
             SimulatedHistories.History(cluster: identity, mark: mark, branch: branch)
@@ -126,7 +132,7 @@ package struct SimulatedDatastores {
     /// Executes one host command for `node`.
     mutating func execute(
         _ command: HostCommand, of node: NodeID, data: inout LocalDatastore,
-        isRunning: inout Bool, random: inout SeededGenerator
+        isRunning: inout Bool, random: inout SeededGenerator, at now: BootInstant
     ) -> HostReport? {
         switch command {
         case .admit where isOutdated(node), .expel where isOutdated(node),
@@ -186,11 +192,11 @@ package struct SimulatedDatastores {
         case .makeRequest(let identity):
             return .requestMade(identity.node.bytes.bytes)
         case .admit(let admission):
-            return admit(admission, by: node)
+            return admit(admission, by: node, at: now)
         case .startJoined(let delivery):
-            return start(delivery, as: .server, data: &data, isRunning: &isRunning)
+            return start(delivery, as: .server, data: &data, isRunning: &isRunning, at: now)
         case .startAgent(let delivery):
-            return start(delivery, as: .agent, data: &data, isRunning: &isRunning)
+            return start(delivery, as: .agent, data: &data, isRunning: &isRunning, at: now)
         case .restartExisting:
             if let report = reportInsteadOfStart(of: node, data) { return report }
             self[node].isStartRecorded = false
@@ -259,12 +265,6 @@ package struct SimulatedDatastores {
         return .observed(found)
     }
 
-    private func member(_ identity: HostIdentity, isStarted: Bool = true) -> DatastoreMember {
-        DatastoreMember(
-            id: identity.node.bytes.prefix64, name: identity.name, ipv4: identity.ipv4,
-            isStarted: isStarted, isLearner: false)
-    }
-
     private mutating func found(
         _ identity: HostIdentity, generation: UInt32, ca: Bytes32?, of node: NodeID,
         data: inout LocalDatastore, isRunning: inout Bool, random: inout SeededGenerator
@@ -279,9 +279,8 @@ package struct SimulatedDatastores {
             break
         }
         let cluster = ClusterIdentity(generation: generation, caHash: ca ?? random.bytes32())
-        var founded = Cluster(founder: node)
-        founded.members.append(member(identity))
-        clusters[cluster] = founded
+        clusters[cluster] = Cluster(
+            founder: node, etcd: EtcdMembership(founder: identity, id: node.bytes.prefix64))
         known.insert(node)
         data = .bootstrapping(cluster)
         isRunning = true
@@ -293,37 +292,24 @@ package struct SimulatedDatastores {
         BootstrapFacts(settings: cluster.caHash)
     }
 
-    private mutating func admit(_ admission: Admission, by server: NodeID) -> HostReport {
+    private mutating func admit(_ admission: Admission, by server: NodeID, at now: BootInstant)
+        -> HostReport
+    {
         let joiner = admission.joiner
-        guard let cluster = clusters[admission.cluster], cluster.isReleased else {
+        guard var cluster = clusters[admission.cluster], cluster.isReleased else {
             violations.append("\(server.short) admits \(joiner.node.short) before READY")
             return .refused(joiner: joiner.node, nonce: admission.nonce, .wrongCluster)
         }
-        let predecessor = admission.predecessor(among: cluster.members.map(\.name))
-        if needsQuorum, admission.preference != .agent, let predecessor {
-            if !admission.livePredecessors.contains(predecessor) {
-                clusters[admission.cluster]?.members.removeAll { $0.name == predecessor }
-            }
-            return .postponed(joiner: joiner.node, nonce: admission.nonce, .busy)
-        }
-        let isMember = cluster.members.contains { $0.id == joiner.node.bytes.prefix64 }
-        let isTaken = cluster.members.contains {
-            $0.ipv4 == joiner.ipv4 && $0.id != joiner.node.bytes.prefix64
-        }
-        guard !isTaken else {
-            return .refused(joiner: joiner.node, nonce: admission.nonce, .addressInUse)
-        }
-        let hasRoom = cluster.members.count < admission.serverLimit
-        let role: DatastoreRole =
-            admission.preference != .agent && (isMember || hasRoom) ? .server : .agent
-        if role == .agent, admission.preference == .server {
-            return .postponed(joiner: joiner.node, nonce: admission.nonce, .full)
+        let verdict = cluster.etcd.admit(
+            admission, as: joiner.node.bytes.prefix64, at: now, isSilent: { _ in needsQuorum },
+            willRemove: { _ in })
+        clusters[admission.cluster] = cluster
+        let role: DatastoreRole
+        switch verdict {
+        case .denied(let report): return report
+        case .granted(let granted, _): role = granted
         }
         known.insert(joiner.node)
-        if role == .server, !isMember {
-            let newcomer = member(joiner, isStarted: false)
-            clusters[admission.cluster]?.members.append(newcomer)
-        }
         var grant = ByteWriter()
         grant.write(admission.cluster.generation)
         grant.write(admission.cluster.caHash)
@@ -334,7 +320,7 @@ package struct SimulatedDatastores {
 
     private mutating func start(
         _ delivery: GrantDelivery, as role: DatastoreRole, data: inout LocalDatastore,
-        isRunning: inout Bool
+        isRunning: inout Bool, at now: BootInstant
     ) -> HostReport {
         guard clusters[delivery.cluster] != nil else {
             return .startFailed(.badGrant, reason: "unknown cluster")
@@ -345,12 +331,9 @@ package struct SimulatedDatastores {
         let identity = delivery.identity
         switch role {
         case .server:
-            let index = clusters[delivery.cluster]?.members.firstIndex {
-                $0.id == identity.node.bytes.prefix64
-            }
-            guard let index else { return .startFailed(.removed, reason: "not a member") }
-            let started = member(identity)
-            clusters[delivery.cluster]?.members[index] = started
+            let started = clusters[delivery.cluster]?.etcd.start(
+                identity.node.bytes.prefix64, as: identity.name, hasQuorum: true, at: now)
+            guard started != nil else { return .startFailed(.removed, reason: "not a member") }
             clusters[delivery.cluster]?.agents.removeAll { $0.node == identity.node }
             data = .server(delivery.cluster)
             if let wanted = clusters[delivery.cluster]?.wanted(delivery.cluster) {

@@ -2,22 +2,22 @@ import ClusterModel
 import Cryptography
 import MeshBase
 import NetAddress
+import SimulatedEtcd
 
-/// A model of etcd's membership rules, shared by all simulated hosts.
+/// The one cluster of the simulated hosts.
 struct SimulatedDatastore {
-    var members: [DatastoreMember] = []
+    var etcd: EtcdMembership = EtcdMembership()
     var agents: [ClusterAgent] = []
     /// Hosts whose member process runs, by member id.
     var running: [UInt64: NodeID] = [:]
     var nextID: UInt64 = 100
-    /// Changes are rejected until then, like etcd's strict reconfiguration check.
-    var settledAt: BootInstant = .zero
 
-    /// Whether a majority of the voters is running.
-    var hasQuorum: Bool {
-        let voters = members.filter { !$0.isLearner }
-        return voters.filter { running[$0.id] != nil }.count * 2 > voters.count
+    var members: [DatastoreMember] {
+        get { etcd.members }
+        set { etcd.members = newValue }
     }
+
+    var hasQuorum: Bool { etcd.hasQuorum { running[$0.id] != nil } }
 
     /// etcd rejects the removal of a running voter if the remaining voters would have no quorum.
     func mayRemove(_ name: String) -> Bool {
@@ -27,7 +27,7 @@ struct SimulatedDatastore {
         return remaining.hasQuorum
     }
 
-    func member(named name: String) -> DatastoreMember? { members.first { $0.name == name } }
+    func member(named name: String) -> DatastoreMember? { etcd.member(named: name) }
 }
 
 /// A machine's datastore process and the state that survives a daemon crash.
@@ -192,12 +192,7 @@ extension SimulatedMesh {
         if hosts[index].local == .none {
             hosts[index].local = .bootstrapping(cluster)
             hosts[index].memberID = 1
-            store = SimulatedDatastore()
-            store.members = [
-                DatastoreMember(
-                    id: 1, name: identity.name, ipv4: identity.ipv4, isStarted: true,
-                    isLearner: false)
-            ]
+            store = SimulatedDatastore(etcd: EtcdMembership(founder: identity, id: 1))
         }
         hosts[index].isBound = true
         hosts[index].deadline = deadline
@@ -206,40 +201,21 @@ extension SimulatedMesh {
     }
 
     private mutating func admit(_ admission: Admission, on index: Int) -> HostReport {
-        let joiner = admission.joiner.node
-        let nonce = admission.nonce
-        for _ in 0..<5 {
-            guard store.hasQuorum else {
-                return .postponed(joiner: joiner, nonce: nonce, .unhealthy)
-            }
-            switch EtcdPlan.admissionStep(admission, members: store.members) {
-            case .postpone(let reason):
-                return .postponed(joiner: joiner, nonce: nonce, reason)
-            case .refuse(let reason): return .refused(joiner: joiner, nonce: nonce, reason)
-            case .confirm(let id):
-                return .mustConfirm(joiner: joiner, nonce: nonce, memberID: id)
-            case .grantAgent:
-                grants[nonce, default: 0] += 1
-                let grant = SimulatedGrant(admission, memberID: 0, role: .agent)
-                return .admitted(
-                    joiner: joiner, nonce: nonce, role: .agent, sealed: grant.bytes)
-            case .remove(let id): remove(id, why: "removed for \(admission.joiner.name)")
-            case .addLearner:
-                guard now >= store.settledAt else {
-                    return .postponed(joiner: joiner, nonce: nonce, .unhealthy)
-                }
-                grants[nonce, default: 0] += 1
-                store.nextID += 1
-                store.members.append(
-                    DatastoreMember(
-                        id: store.nextID, name: "", ipv4: admission.joiner.ipv4,
-                        isStarted: false, isLearner: true))
-                let grant = SimulatedGrant(admission, memberID: store.nextID, role: .server)
-                return .admitted(
-                    joiner: joiner, nonce: nonce, role: .server, sealed: grant.bytes)
-            }
+        let (joiner, nonce) = (admission.joiner.node, admission.nonce)
+        guard store.hasQuorum else { return .postponed(joiner: joiner, nonce: nonce, .unhealthy) }
+        store.nextID += 1
+        var removed: [UInt64] = []
+        let verdict = store.etcd.admit(
+            admission, as: store.nextID, at: now, isSilent: { _ in false },
+            willRemove: { removed.append($0.id) })
+        for id in removed { remove(id, why: "removed for \(admission.joiner.name)") }
+        switch verdict {
+        case .denied(let report): return report
+        case .granted(let role, let memberID):
+            grants[nonce, default: 0] += 1
+            let grant = SimulatedGrant(admission, memberID: memberID, role: role)
+            return .admitted(joiner: joiner, nonce: nonce, role: role, sealed: grant.bytes)
         }
-        return .postponed(joiner: joiner, nonce: nonce, .busy)
     }
 
     /// Removes a member, and records a violation if it is still running.
@@ -296,22 +272,15 @@ extension SimulatedMesh {
                         fault: DatastoreFault(output: hosts[index].damageReason)))
             }
             let id = hosts[index].memberID
-            guard let position = store.members.firstIndex(where: { $0.id == id }) else {
-                return store.hasQuorum
+            let (name, hasQuorum) = (name(index), store.hasQuorum)
+            guard let member = store.etcd.start(id, as: name, hasQuorum: hasQuorum, at: now) else {
+                return hasQuorum
                     ? .startFailed(.removed, reason: "removed")
                     : .startFailed(.transient, reason: "no quorum")
             }
             store.running[id] = node(index)
-            store.members[position].isStarted = true
-            store.members[position].name = name(index)
-            if store.members[position].isLearner {
-                guard store.hasQuorum else {
-                    return .startFailed(.transient, reason: "no quorum")
-                }
-                store.members[position].isLearner = false
-                store.settledAt = now + .seconds(5)
-            }
-            return .running(cluster, .server)
+            return member.isLearner
+                ? .startFailed(.transient, reason: "no quorum") : .running(cluster, .server)
         }
     }
 

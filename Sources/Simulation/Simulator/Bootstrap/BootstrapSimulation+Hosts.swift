@@ -99,7 +99,7 @@ extension BootstrapSimulation {
         let before = machine.disk.data
         let report = datastores.execute(
             command, of: machine.identity, data: &machine.disk.data,
-            isRunning: &machine.host.isRunning, random: &machine.random)
+            isRunning: &machine.host.isRunning, random: &machine.random, at: now)
         if machine.host.isRunning != wasRunning || machine.disk.data != before {
             tell(
                 "\(machine.name) datastore \(machine.host.isRunning ? "runs" : "is stopped"), "

@@ -1,5 +1,6 @@
 import ClusterModel
 import MeshBase
+import SimulatedEtcd
 import MeshNode
 
 /// Gives each history of the fake datastore its own quorum and its own writes.
@@ -24,14 +25,14 @@ extension DatastoreSimulator {
 
     private func lacksQuorum(in cluster: ClusterIdentity) -> Bool {
         guard simulation.datastores.needsQuorum else { return false }
-        let voters = simulation.datastores.clusters[cluster]?.members.filter(\.isStarted) ?? []
         let running = simulation.included.filter {
             $0.host.isRunning && $0.disk.datastore == .server(cluster)
         }
         .compactMap(\.id)
         .filter { !simulation.datastores.isOutdated($0) && $0 != simulation.datastores.cutOff }.map(
             \.bytes.prefix64)
-        return voters.count { running.contains($0.id) } * 2 <= voters.count
+        return simulation.datastores.clusters[cluster]?.etcd.hasQuorum { running.contains($0.id) }
+            != true
     }
 
     /// Partitions a server from all others until ``heal()``. Unlike other partitions, this one also

@@ -29,7 +29,9 @@ extension DatastoreSimulator {
     func reboot(_ machine: SimulatedMachine, _ node: NodeID) {
         simulation.after(.milliseconds(500)) { [index = machine.index] world in
             world.datastores[node].machine.boot += 1
-            if world.machines[index].isUp { world.shutDown(index, downTime: Self.downTime) }
+            guard world.machines[index].isUp else { return }
+            let returns = !world.hosts.machinesThatFailToBoot.contains(index)
+            world.shutDown(index, downTime: returns ? Self.downTime : nil)
         }
     }
 

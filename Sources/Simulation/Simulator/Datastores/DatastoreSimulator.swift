@@ -77,6 +77,8 @@ package final class DatastoreSimulator: SimulationPart {
     unowned let simulation: Simulation
     /// Called when a maintenance task has taken effect, before the node receives its result.
     package var maintenanceObserver: ((_ machine: Int, MaintenanceTask) -> Void)?
+    /// These stay down after a planned reboot, until ``Simulation/heal()``.
+    package var machinesThatFailToBoot: Set<Int> = []
 
     init(in simulation: Simulation) { self.simulation = simulation }
 
@@ -168,7 +170,7 @@ package final class DatastoreSimulator: SimulationPart {
         let wasRunning = machine.host.isRunning
         let report = simulation.datastores.execute(
             command, of: node, data: &machine.disk.datastore, isRunning: &machine.host.isRunning,
-            random: &simulation.random)
+            random: &simulation.random, at: now)
         if machine.host.isRunning != wasRunning {
             simulation.tell("\(machine.name) datastore \(wasRunning ? "stops" : "runs")")
         }
