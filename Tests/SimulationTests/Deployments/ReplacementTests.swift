@@ -53,6 +53,7 @@ struct ReplacementTests {
         #expect(run.failure == nil, "\(run.report)")
         let advice = run.remedies.map { Remedy($0).text }
         #expect(advice.contains { $0.contains("cluster restore BACKUP") }, "\(advice)")
+        #expect(!advice.contains { $0.contains("cluster reset") }, "\(advice)")
     }
 
     @Test(

@@ -157,7 +157,9 @@ struct HealthMonitor: Sendable {
         roster.isVotingServer = view.isReadyServer
         roster.datastore = mesh.configuration.kind.choice
         roster.retryDelay = lifecycle.notBefore.map { $0 - now }
-        roster.isRestorable = mesh.configuration.kind.isRestorable
+        // A machine outside the cluster does not know its datastore, and must not advise to discard it.
+        roster.isRestorable =
+            mesh.configuration.kind.isRestorable || mesh.configuration.kind == .none
         roster.isFounderStartFailing =
             cluster == nil && mesh.bootstrapping.isOwner && mesh.isParticipating
             && !lifecycle.lastError.text.isEmpty
