@@ -26,7 +26,10 @@ static struct tcp_pcb *excess_half_open(struct tcp_pcb *newest, clwip_limits lim
 static struct tcp_pcb *excess_closing(struct tcp_pcb *list, unsigned limit) {
     unsigned count = 0;
     for (struct tcp_pcb *control = list; control != NULL; control = control->next) {
-        if (control->callback_arg == NULL && ++count > limit) return control;
+        if (control->callback_arg != NULL) continue;
+        // A large window of undelivered data counts as several connections.
+        count += 1 + (TCP_SND_BUF - control->snd_buf) / (512 << 10);
+        if (count > limit) return control;
     }
     return NULL;
 }

@@ -21,6 +21,8 @@
 #include "eviction.h"
 
 enum { HEADER_LIMIT = 16, PIECES = 8, LARGEST_PACKET = 65535, IDLE_PAUSE = 3600000 };
+// The streams share this memory in each direction. Each may use the smallest window.
+enum { WINDOW_MEMORY = 128 << 20, SMALLEST_WINDOW = 128 << 10 };
 
 // Twice the size, because the struct may be larger in another library version. prepare() detects
 // that.
@@ -35,6 +37,7 @@ static bool has_released;
 // A write to the descriptor failed, so the connections must retry.
 static bool is_held_up;
 static clwip_stream *first_changed, *last_changed;
+static size_t stream_count;
 
 static void changed(clwip_stream *stream) {
     if (stream->is_listed) return;
@@ -244,6 +247,42 @@ int clwip_work(void) {
 
 // Connections
 
+// The bytes that one stream may buffer in each direction.
+static size_t window_share(const struct tcp_pcb *control) {
+    return LWIP_MIN(LWIP_MAX(WINDOW_MEMORY / stream_count, SMALLEST_WINDOW), TCP_WND_MAX(control));
+}
+
+// lwIP would announce its whole window with the first acknowledgment.
+static void establish(clwip_stream *stream, struct tcp_pcb *control) {
+    stream->window = LWIP_MIN(SMALLEST_WINDOW, TCP_WND_MAX(control));
+    control->rcv_wnd = control->rcv_ann_wnd = stream->window;
+    stream->is_connected = true;
+    changed(stream);
+}
+
+static void open_window(struct tcp_pcb *control, size_t count) {
+    for (size_t part; count > 0; count -= part) {
+        part = LWIP_MIN(count, LARGEST_PACKET);
+        tcp_recved(control, (u16_t)part);
+    }
+}
+
+// Makes room for `count` more unread bytes.
+static bool reserve(clwip_stream *stream, size_t count) {
+    size_t unread = stream->end - stream->start;
+    if (stream->capacity - stream->end >= count) return true;
+    size_t capacity = 2 * (unread + count);
+    uint8_t *larger = malloc(capacity);
+    if (larger == NULL) return false;
+    if (unread > 0) memcpy(larger, stream->received + stream->start, unread);
+    free(stream->received);
+    stream->received = larger;
+    stream->capacity = capacity;
+    stream->start = 0;
+    stream->end = unread;
+    return true;
+}
+
 // Releases the connection to lwIP, which closes it if both ends have sent a FIN and otherwise
 // resets it.
 static void release(clwip_stream *stream) {
@@ -255,6 +294,8 @@ static void release(clwip_stream *stream) {
     tcp_sent(control, NULL);
     tcp_err(control, NULL);
     bool is_complete = stream->is_shut && stream->has_ended;
+    // lwIP takes a smaller window for unread data, and would reset the connection.
+    control->rcv_wnd = TCP_WND_MAX(control);
     if (!is_complete || tcp_close(control) != ERR_OK) tcp_abort(control);
     else has_released = true;
 }
@@ -271,16 +312,8 @@ static err_t receive(void *argument, struct tcp_pcb *control, struct pbuf *packe
         return ERR_OK;
     }
     size_t count = packet->tot_len;
-    if (stream->received == NULL) stream->received = malloc(TCP_WND);
     // lwIP delivers the data again later.
-    if (stream->received == NULL || TCP_WND - (stream->end - stream->start) < count) {
-        return ERR_MEM;
-    }
-    if (TCP_WND - stream->end < count) {
-        memmove(stream->received, stream->received + stream->start, stream->end - stream->start);
-        stream->end -= stream->start;
-        stream->start = 0;
-    }
+    if (!reserve(stream, count)) return ERR_MEM;
     pbuf_copy_partial(packet, stream->received + stream->end, (u16_t)count, 0);
     pbuf_free(packet);
     stream->end += count;
@@ -305,17 +338,15 @@ static void fail(void *argument, err_t error) {
 }
 
 static err_t connected(void *argument, struct tcp_pcb *control, err_t error) {
-    (void)control;
     (void)error;
-    clwip_stream *stream = argument;
-    stream->is_connected = true;
-    changed(stream);
+    establish(argument, control);
     return ERR_OK;
 }
 
 static clwip_stream *new_stream(struct tcp_pcb *control) {
     clwip_stream *stream = calloc(1, sizeof *stream);
     if (stream == NULL) return NULL;
+    stream_count++;
     stream->control = control;
     tcp_arg(control, stream);
     tcp_recv(control, receive);
@@ -337,10 +368,8 @@ clwip_stream *clwip_connect(const uint8_t *bytes, size_t count, uint16_t port, u
     if (control == NULL) return NULL;
     clwip_stream *stream = new_stream(control);
     if (stream == NULL || tcp_connect(control, &address, port, connected) != ERR_OK) {
-        tcp_arg(control, NULL);
-        tcp_err(control, NULL);
-        tcp_abort(control);
-        free(stream);
+        if (stream != NULL) clwip_end(stream);
+        else tcp_abort(control);
         return NULL;
     }
     stream->token = token;
@@ -353,8 +382,7 @@ static err_t take(void *argument, struct tcp_pcb *control, err_t error) {
     // lwIP resets the connection.
     if (stream == NULL) return ERR_MEM;
     stream->served_port = (uint16_t)(uintptr_t)argument;
-    stream->is_connected = true;
-    changed(stream);
+    establish(stream, control);
     return ERR_OK;
 }
 
@@ -382,20 +410,28 @@ const uint8_t *clwip_unread(const clwip_stream *stream, size_t *count) {
 
 void clwip_consume(clwip_stream *stream, size_t count) {
     stream->start += count;
-    if (stream->start == stream->end) stream->start = stream->end = 0;
-    while (stream->control != NULL && count > 0) {
-        u16_t part = count < LARGEST_PACKET ? (u16_t)count : LARGEST_PACKET;
-        tcp_recved(stream->control, part);
-        count -= part;
+    if (stream->start == stream->end) {
+        // An idle stream has no buffer.
+        free(stream->received);
+        stream->received = NULL;
+        stream->start = stream->end = stream->capacity = 0;
     }
+    if (stream->control == NULL) return;
+    // The window approaches its share as fast as the application reads.
+    size_t share = window_share(stream->control), before = stream->window;
+    stream->window = share > before ? LWIP_MIN(share, before + 2 * count)
+                                    : before - LWIP_MIN(before - share, count);
+    open_window(stream->control, stream->window + count - before);
 }
 
 size_t clwip_room(const clwip_stream *stream) {
     const struct tcp_pcb *control = stream->control;
     if (control == NULL || stream->is_shut || !stream->is_connected) return 0;
     if (control->snd_queuelen >= TCP_SND_QUEUELEN / 2) return 0;
+    size_t used = TCP_SND_BUF - LWIP_MIN(control->snd_buf, TCP_SND_BUF);
+    size_t share = window_share(control);
     // tcp_write() takes a 16-bit length.
-    return LWIP_MIN(tcp_sndbuf(control), 0xFFFF);
+    return LWIP_MIN(share - LWIP_MIN(used, share), 0xFFFF);
 }
 
 bool clwip_is_acknowledged(const clwip_stream *stream) {
@@ -430,6 +466,7 @@ void clwip_end(clwip_stream *stream) {
         *place = stream->next;
         if (last_changed == stream) last_changed = before;
     }
+    stream_count--;
     free(stream->received);
     free(stream);
 }

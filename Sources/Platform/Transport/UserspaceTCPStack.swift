@@ -17,7 +17,7 @@ package final class UserspaceTCPStack {
     /// Initialized last, so that a failed initializer does not run `deinit` and stop another stack.
     private let device: Int32
 
-    /// The packets to process before serving the streams again, enough to fill four windows.
+    /// The packets to process before serving the streams again.
     private static let packetsPerRound: Int32 = 256
     /// Incoming connections in their handshake. lwIP searches them linearly for every packet.
     package static let halfOpenLimit = 512

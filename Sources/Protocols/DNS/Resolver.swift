@@ -27,9 +27,9 @@ package struct Resolver {
     /// Never later than the earliest event of ``pending`` and ``probes``.
     var earliestDeadline: BootInstant?
 
-    /// The limit on concurrent attempts. Each uses one socket, and processes are often limited to
-    /// 1,024 descriptors.
-    package static let maximumPending = 256
+    /// The limit on concurrent attempts. Each uses one socket. It allows 20,000 queries per second
+    /// to an upstream that responds in 50 ms.
+    package static let maximumPending: Int = 1_024
     /// The limit on clients waiting for one query. Further clients get SERVFAIL.
     static let maximumWaiting = 128
     /// The largest message over TCP (RFC 1035 section 4.2.2).

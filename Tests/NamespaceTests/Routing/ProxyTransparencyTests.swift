@@ -84,14 +84,14 @@ extension MeshTests {
                 try: print(result(connect(b'')))
                 except ConnectionResetError: print('/RST')
             elif scenario == 'abandon':
-                for index in range(300):
+                for index in range(1100):
                     connect(b'').close()
                     time.sleep(0.003)
                 port = 8080
                 print(count(5))
             elif scenario == 'fill':
                 held = []
-                for index in range(270):
+                for index in range(1040):
                     try:
                         peer = connect(b'upload\n')
                         if peer.recv(2): held.append(peer)
@@ -156,8 +156,8 @@ extension MeshTests {
 
                 let waiting = try bert.host.start(client + ["wait", "127.0.0.1", "8080"])
                 try await waiting.waitForOutput("going")
-                #expect(try await run(bert, ["fill", "127.0.0.1", "8080"]) == "255")
-                let warning = "limit of 256 connections and reset a new connection"
+                #expect(try await run(bert, ["fill", "127.0.0.1", "8080"]) == "1023")
+                let warning = "limit of 1024 connections and reset a new connection"
                 try await node.waitForOutput(warning)
                 #expect(node.output.ranges(of: warning).count == 1, "\(node.output)")
 

@@ -54,10 +54,10 @@ struct ResolverBoundsTests {
     @Test("Queries beyond the pending limit get SERVFAIL")
     func pendingQueriesAreBounded() throws {
         var bench = try ResolverHarness()
-        for number in 0..<600 { try bench.query("n\(number).example") }
+        for number in 0..<1_600 { try bench.query("n\(number).example") }
         #expect(bench.upstreamQueryCount == Resolver.maximumPending)
         let refused = try bench.takeReplies()
-        #expect(refused.count == 600 - Resolver.maximumPending)
+        #expect(refused.count == 1_600 - Resolver.maximumPending)
         #expect(refused.allSatisfy { $0.code == .serverFailure })
     }
 

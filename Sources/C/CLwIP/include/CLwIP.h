@@ -25,7 +25,9 @@ typedef struct clwip_stream {
     // Private to the stack.
     void *control;
     uint8_t *received;
-    size_t start, end;
+    size_t start, end, capacity;
+    // The receive window, including the unread bytes.
+    size_t window;
     bool is_shut;
     bool is_listed;
     struct clwip_stream *next;

@@ -3,8 +3,10 @@
 #include_next <lwipopts.h>
 
 #undef TCP_WND
-#define TCP_WND 0x40000
+#define TCP_WND 0x400000
 #undef TCP_RCV_SCALE
-#define TCP_RCV_SCALE 3
+#define TCP_RCV_SCALE 7
 // Only lwIP's socket API uses this value, but it must fit in 16 bits.
 #define TCP_SNDLOWAT 0x4000
+// Without it, a sender repairs one lost segment of such a window in each round trip.
+#define LWIP_TCP_SACK_OUT 1

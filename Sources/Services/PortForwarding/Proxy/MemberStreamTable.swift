@@ -14,7 +14,7 @@ final class MemberStreamTable {
     /// IDs are also the streams' tokens, above those of the proxy's sockets.
     static let firstID: UInt64 = 1 << 63
     /// A connection buffers at most two windows, like those of the proxy.
-    private static let streamLimit: Int = 256
+    private static let streamLimit: Int = 1_024
 
     init(_ mailbox: MemberStreams, _ stack: UserspaceTCPStack) {
         self.mailbox = mailbox

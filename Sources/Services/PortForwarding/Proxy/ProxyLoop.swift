@@ -36,12 +36,13 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     private let limitLog: LimitLog
     private var connections: [UInt64: ProxyConnection] = [:]
     private var names: NameTable?
+    /// Idle connections must not add to the cost of each packet.
+    private var nextTimeoutCheck: BootInstant = .zero
     /// The buffer for data from an application to the stack.
     private let room = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
 
-    /// A connection buffers at most two windows, of 256 KiB each in the static binary: 128 MiB in
-    /// total.
-    private static let connectionLimit = 256
+    /// With this many, each connection has the stack's smallest window.
+    private static let connectionLimit: Int = 1_024
     /// How many of those connections may be inbound, to served ports.
     private static let servedLimit = 128
 
@@ -66,7 +67,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     deinit { room.deallocate() }
 
     func advance(to now: BootInstant) -> BootInstant? {
-        handleTimeouts(at: now)
+        if now >= nextTimeoutCheck { handleTimeouts(at: now) }
         let pause = stack.work()
         while let stream = stack.nextChanged() { handle(stream) }
         streams.advance(names: names)
@@ -248,6 +249,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     }
 
     private func handleTimeouts(at now: BootInstant) {
+        nextTimeoutCheck = now + .milliseconds(100)
         for connection in connections.values {
             let isGivenUp = connection.abandonAt.map { $0 <= now } ?? false
             guard let deadline = connection.deadline, deadline <= now || isGivenUp else { continue }
