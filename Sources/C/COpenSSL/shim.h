@@ -39,7 +39,7 @@ static inline int copenssl_use_own_certificate(SSL_CTX *context) {
     return worked;
 }
 
-// SHA1() would load OpenSSL's configuration file and its providers, and the callers do no I/O.
+// SHA1() and the EVP functions would load OpenSSL's configuration file and its providers, and the callers do no I/O.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 static inline void copenssl_sha1(const unsigned char *bytes, size_t count, unsigned char *digest) {
@@ -47,5 +47,15 @@ static inline void copenssl_sha1(const unsigned char *bytes, size_t count, unsig
     SHA1_Init(&context);
     SHA1_Update(&context, bytes, count);
     SHA1_Final(digest, &context);
+}
+
+static inline void copenssl_sha256_init(SHA256_CTX *context) { SHA256_Init(context); }
+
+static inline void copenssl_sha256_update(SHA256_CTX *context, const void *bytes, size_t count) {
+    SHA256_Update(context, bytes, count);
+}
+
+static inline void copenssl_sha256_final(SHA256_CTX context, unsigned char *digest) {
+    SHA256_Final(digest, &context);
 }
 #pragma GCC diagnostic pop

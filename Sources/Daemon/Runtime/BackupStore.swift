@@ -31,7 +31,7 @@ package struct BackupStore: Sendable {
     /// A failing disk must not fill up with damaged copies.
     private static let damagedLimit: Int = 3
     private static let partSuffix: String = ".part"
-    private static let chunkSize: Int = 1 << 20
+    private static let chunkSize: Int = 256 << 10
 
     package init(in directory: StateDirectory) {
         (path, files) = (directory.path(of: BackupPaths.directory), directory.fileSystem)

@@ -15,7 +15,7 @@ struct BackupDownloadTests {
     func resumes(hasBytesRoute: Bool) async throws {
         try await withNode { node in
             let store = await node.runtime.backups
-            let file = (0..<500_000).map { UInt8($0 % 251) }
+            let file = (0..<(hasBytesRoute ? 4_000_000 : 500_000)).map { UInt8($0 % 251) }
             try store.append(file, to: store.part(nil))
             let id = try store.identify(store.part(nil), createdUnixSeconds: 1, series: "00000000")
             try store.commit(store.part(nil), as: id, keeping: 1)

@@ -125,6 +125,32 @@ import Testing
         try bytes.write(to: file)
     }
 
+    @Test("A restore uses the data of its trial only for the snapshot that was checked")
+    func trialIsUsedForItsSnapshot() async throws {
+        let mesh = try bootstrap(firstHost: 173)
+        let executor = mesh.members[0].executor
+        let restore = EtcdRestore(directory: executor.directory)
+        let trial = executor.directory + "/restore-trial"
+        let (file, marker) = (snapshot(mesh), "/from-trial")
+        try restore.check(snapshot: file, allowsForeign: false)
+        try Data().write(to: URL(filePath: trial + marker))
+        try restore.check(snapshot: file, allowsForeign: false)
+        #expect(mesh.etcdctl(as: 0, at: 0, ["put", "late", "kept"]).0 == 0)
+        #expect(mesh.etcdctl(as: 0, at: 0, ["snapshot", "save", file + ".later"]).0 == 0)
+        try executor.pause(DatastorePause(.held, reason: "restoring"))
+        try restore.reset(to: file, number: 1)
+        #expect(access(executor.directory + "/etcd" + marker, F_OK) == 0)
+
+        try restore.check(snapshot: file, allowsForeign: false)
+        try restore.reset(to: file + ".later", number: 2)
+        try restore.commit()
+        #expect(access(trial, F_OK) != 0)
+        executor.resume()
+        #expect(
+            mesh.run { _ in (try? restore.checkReadiness()) != nil }, "\(mesh.stateDescription)")
+        #expect(mesh.etcdctl(as: 0, at: 0, ["get", "late"]).1.contains("kept"))
+    }
+
     /// The node crashes after the data was replaced, and the snapshot's drive is gone at the next boot.
     @Test("A repeated reset that fails returns to the data from before the first attempt")
     func repeatedReset() async throws {

@@ -49,13 +49,13 @@ struct JoinAttempt: Hashable, Sendable {
     mutating func nextRetryRange(after reason: PostponeReason) -> ClosedRange<Duration> {
         switch reason {
         case .full: return ClusterTiming.fullRetryRange
-        case .anotherJoining, .unhealthy:
+        case .anotherJoining, .unhealthy, .notServing:
             guard quickRetries < ClusterTiming.quickRetryLimit else {
                 return ClusterTiming.retryRange
             }
             quickRetries += 1
             return ClusterTiming.quickRetryRange
-        case .busy, .notServing, .addressUnsettled, .other: return ClusterTiming.retryRange
+        case .busy, .addressUnsettled, .other: return ClusterTiming.retryRange
         }
     }
 

@@ -170,6 +170,12 @@ final class EtcdDriver: DatastoreDriver {
         [settings.etcdProgram, "--config-file", paths.configuration]
     }
 
+    /// etcd waits 7 s for idle clients to disconnect, and loses nothing if it is killed meanwhile.
+    func service(child: SupervisedService) -> any InitSystem {
+        child.shortGrace = 2_000
+        return child
+    }
+
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         guard record.role == .agent else { return }
         try control.registerAgent(record.node, name: record.name, at: record.endpoints)

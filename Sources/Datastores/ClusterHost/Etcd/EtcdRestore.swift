@@ -51,11 +51,22 @@ package struct EtcdRestore: DatastoreRestore {
         } else if !hasData, !fileExists(undoFile) {
             throw HostFailure("this machine has no etcd data; specify a snapshot")
         }
+        let trial = try snapshot.map { path throws(HostFailure) in try self.trial(of: path, record)
+        }
+        guard trial?.isKept != true else { return }
         try checkSpace(for: snapshot ?? etcd.dataDirectory + "/member/snap/db")
         try inWorkspace { workspace throws(HostFailure) in
+            guard let snapshot else { return }
             // Only a trial shows that the installed etcd can load the file.
-            if let snapshot { try load(snapshot, in: workspace, record, number: 0) }
+            try load(snapshot, in: workspace, record)
+            try trial?.keep(workspace.data)
         }
+    }
+
+    private func trial(of snapshot: String, _ record: HostRecord) throws(HostFailure)
+        -> RestoreTrial
+    {
+        try RestoreTrial(of: SnapshotFile(path: snapshot), for: record, in: data.parentPath)
     }
 
     /// Filling the disk would stop the etcd that still runs.
@@ -84,7 +95,7 @@ package struct EtcdRestore: DatastoreRestore {
     func createData(from snapshot: String, _ record: HostRecord) throws(HostFailure) {
         try makeDirectories(data.parentPath)
         try inWorkspace { workspace throws(HostFailure) in
-            try load(snapshot, in: workspace, record, number: 0)
+            try load(snapshot, in: workspace, record)
             try skipRevisions(in: workspace, record)
             removeTree(data)
             try move(workspace.data + etcd.replacedPart, to: data)
@@ -99,9 +110,9 @@ package struct EtcdRestore: DatastoreRestore {
         try makeDirectory(resetDirectory)
         try inWorkspace { workspace throws(HostFailure) in
             if let snapshot {
-                try load(snapshot, in: workspace, record, number: number)
+                try load(snapshot, in: workspace, record)
             } else {
-                try loadCurrentData(in: workspace, record, number: number)
+                try loadCurrentData(in: workspace, record)
             }
             try skipRevisions(in: workspace, record)
             try replaceData(from: workspace, suffix: ".before-restore-\(number)")
@@ -153,10 +164,11 @@ package struct EtcdRestore: DatastoreRestore {
         }
     }
 
-    private func load(
-        _ snapshot: String, in workspace: EtcdWorkspace, _ record: HostRecord, number: UInt32
-    ) throws(HostFailure) {
-        try workspace.restore(snapshot, as: record, number: number)
+    private func load(_ snapshot: String, in workspace: EtcdWorkspace, _ record: HostRecord)
+        throws(HostFailure)
+    {
+        guard try !trial(of: snapshot, record).take(to: workspace.data) else { return }
+        try workspace.restore(snapshot, as: record)
         // The snapshot lists agents that have left since. The current ones register again.
         try workspace.query(["del", "--prefix", EtcdPlan.agentPrefix])
     }
@@ -173,9 +185,9 @@ package struct EtcdRestore: DatastoreRestore {
     }
 
     /// The database file alone lacks what is only in the write-ahead log, so etcd replays a copy.
-    private func loadCurrentData(
-        in workspace: EtcdWorkspace, _ record: HostRecord, number: UInt32
-    ) throws(HostFailure) {
+    private func loadCurrentData(in workspace: EtcdWorkspace, _ record: HostRecord)
+        throws(HostFailure)
+    {
         guard hasData else {
             throw HostFailure("this machine has no etcd data; specify a snapshot")
         }
@@ -184,6 +196,6 @@ package struct EtcdRestore: DatastoreRestore {
         try WriteAheadLog(dataDirectory: workspace.data).commitAll()
         try workspace.query(["snapshot", "save", "current.db"], dropsOtherMembers: true)
         removeTree(workspace.data)
-        try workspace.restore("current.db", as: record, number: number)
+        try workspace.restore("current.db", as: record)
     }
 }

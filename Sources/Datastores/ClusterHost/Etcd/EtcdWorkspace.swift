@@ -39,16 +39,15 @@ struct EtcdWorkspace: Sendable {
     /// etcd's data directory.
     var data: String { directory + "/data" }
 
-    /// Creates ``data`` from a snapshot, as a new cluster whose only member is `member`.
-    ///
-    /// - Parameter number: makes the IDs of the cluster and the member differ from all earlier ones.
-    func restore(_ snapshot: String, as member: HostRecord, number: UInt32) throws(HostFailure) {
+    /// Creates ``data`` from a snapshot, as a new cluster whose only member is `member`. The IDs of
+    /// the cluster and the member differ from all earlier ones.
+    func restore(_ snapshot: String, as member: HostRecord) throws(HostFailure) {
         let peer = EtcdPlan.peerURL(member.address)
         let command = [
             restoreProgram, "snapshot", "restore", snapshot, "--data-dir=data",
             "--name=\(member.name)", "--initial-cluster=\(member.name)=\(peer)",
             "--initial-advertise-peer-urls=\(peer)",
-            "--initial-cluster-token=\(member.cluster.caHash)-g\(member.cluster.generation)-restore-\(number)",
+            "--initial-cluster-token=restore-\(UInt64.random(in: 0...UInt64.max))",
         ]
         try require(
             run(command, log: "restore.log"), log: "restore.log",

@@ -28,6 +28,8 @@ package final class SupervisedService: InitSystem {
     private let onExit: @Sendable (pid_t) -> Void
     /// The log file as it was before the last start; `nil` if there was none.
     private var earlierLog: stat?
+    /// The milliseconds for which ``stop()`` waits before it kills the datastore, if less than usual.
+    var shortGrace: Int32?
     private var lastStart: (program: Substring, logFile: String)?
 
     /// - Parameters:
@@ -137,8 +139,13 @@ package final class SupervisedService: InitSystem {
         guard let process else { return }
         if isRunning {
             kill(process.id, SIGTERM)
+            if let grace = shortGrace, !waitForEnd(milliseconds: grace) {
+                // The supervisor exits once it has reaped its child.
+                let child = try? readWord("/proc/\(process.id)/task/\(process.id)/children")
+                if let child = child.flatMap({ pid_t($0) }) { kill(child, SIGKILL) }
+            }
             // The supervisor itself gives the datastore ten seconds.
-            if !waitForEnd(milliseconds: 15_000) {
+            if isRunning, !waitForEnd(milliseconds: 15_000) {
                 kill(process.id, SIGKILL)
                 _ = waitForEnd(milliseconds: 2_000)
             }

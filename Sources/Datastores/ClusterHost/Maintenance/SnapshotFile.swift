@@ -7,7 +7,7 @@ import MeshBase
 struct SnapshotFile {
     let path: String
 
-    private static let chunk = 1 << 20
+    private static let chunk = 256 << 10
     private static let checksum = 32
     /// bbolt's smallest sector size. A snapshot with a checksum is whole sectors plus 32 bytes.
     private static let sector = 512
@@ -19,26 +19,39 @@ struct SnapshotFile {
     /// - Returns: whether the database contains any of `signatures`.
     /// - Throws: if the file is not a complete snapshot.
     func verify(searchingFor signatures: [[UInt8]]) throws(HostFailure) -> Bool {
-        guard path.hasPrefix("/") else { throw HostFailure("\(path) is not an absolute path") }
-        // Opening a FIFO would block.
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
+        let (descriptor, size) = try openWhole()
         defer { close(descriptor) }
-        var entry = stat()
-        guard fstat(descriptor, &entry) == 0, entry.st_mode & S_IFMT == S_IFREG else {
-            throw HostFailure("\(path) is not a regular file")
-        }
-        let size = Int(entry.st_size)
-        guard size % SnapshotFile.sector == SnapshotFile.checksum else {
-            throw HostFailure(
-                "\(path) is not a complete snapshot (if it is compressed and not a ZIP file, unpack it first)"
-            )
-        }
         let found = try read(descriptor, size: size, signatures: signatures)
         guard found.isWhole else {
             throw HostFailure("\(path) is damaged: its checksum does not match")
         }
         return found.hasSignature
+    }
+
+    /// The checksum at the end of the file, which is not verified.
+    func storedChecksum() throws(HostFailure) -> [UInt8] {
+        let (descriptor, size) = try openWhole()
+        defer { close(descriptor) }
+        lseek(descriptor, size - Self.checksum, SEEK_SET)
+        return try next(descriptor, Self.checksum)
+    }
+
+    private func openWhole() throws(HostFailure) -> (descriptor: Int32, size: Int) {
+        guard path.hasPrefix("/") else { throw HostFailure("\(path) is not an absolute path") }
+        // Opening a FIFO would block.
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
+        var entry = stat()
+        let isRegular = fstat(descriptor, &entry) == 0 && entry.st_mode & S_IFMT == S_IFREG
+        let size = Int(entry.st_size)
+        guard isRegular, size % Self.sector == Self.checksum else {
+            close(descriptor)
+            throw HostFailure(
+                isRegular
+                    ? "\(path) is not a complete snapshot (if it is compressed and not a ZIP file, unpack it first)"
+                    : "\(path) is not a regular file")
+        }
+        return (descriptor, size)
     }
 
     /// - Throws: unless the file is a complete snapshot of a bbolt database.

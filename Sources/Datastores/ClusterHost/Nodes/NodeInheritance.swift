@@ -36,7 +36,8 @@ extension KubernetesClient {
             ["type": "InternalIP", "address": .string(record.address.description)],
             ["type": "Hostname", "address": .string(name)],
         ]
-        try patch(.nodes, name, ["status": ["addresses": .array(addresses)]], subresource: "/status")
+        try patch(
+            .nodes, name, ["status": ["addresses": .array(addresses)]], subresource: "/status")
     }
 }
 
