@@ -9,7 +9,7 @@ struct TypeSizeTests {
         "PathFinder": 2_480,
         "BootstrapElection": 2_270,
         "Node": 2_160,
-        "PacketWorker": 1_970,
+        "PacketWorker": 1_940,
         "Records": 1_410,
         "Roster": 1_390,
         "DatastoreHost": 1_380,

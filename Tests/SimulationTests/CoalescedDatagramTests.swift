@@ -1,3 +1,4 @@
+import Cryptography
 import MeshBase
 import MeshNode
 import Prerequisites
@@ -17,6 +18,24 @@ private func sendBulk(_ world: Simulation, for duration: Duration) {
         world.sendBulk(from: 0, to: 1)
         world.run(until: min(end, world.now + .seconds(1)))
     }
+}
+
+@Test(
+    "A guest gets GSO only after a member has confirmed it", .needsReleaseBuild,
+    arguments: [true, false])
+func guestFollowsMembersCheck(isBroken: Bool) throws {
+    let world = Simulation(options: SimulationOptions(seed: 31, machines: 2))
+    try #require(world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty })
+    let guest = StaticPublicKey(Bytes32(word0: 9, word1: 1, word2: 2, word3: 3))
+    world.machinesWithBrokenGSO = isBroken ? [0] : []
+    let usesGSO = { world.node(of: 0)?.members.provesSegmentation }
+    world.run(until: world.now + .seconds(5))
+    #expect(usesGSO() == false)
+    for _ in 0..<8 {
+        world.sendBulk(from: 0, toGuest: guest)
+        world.run(until: world.now + .seconds(1))
+    }
+    #expect(usesGSO() == !isBroken)
 }
 
 /// A node detects faulty GSO from its peer's responses within seconds of bulk traffic. A later

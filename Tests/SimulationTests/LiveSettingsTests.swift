@@ -35,7 +35,7 @@ struct LiveSettingsTests {
         case 5: settings.offersExit = index < 2 && pick([true, true, false])
         case 6: if index > 1 { settings.exitNode = pick([nil, "n0", "n1", "unknown"]) }
         case 7: settings.exitFallback = pick(ExitFallback.allCases)
-        case 8: settings.relay = pick([.off, .usual, .unlimited])
+        case 8: settings.relay = pick([.off, .limited(bytesPerSecond: 1_250_000), .unlimited])
         default:
             settings.portGuessing = pick([.on, .auto])
             if index > 0 { settings.usesLocalDiscovery = pick([true, false]) }
@@ -144,7 +144,7 @@ struct LiveSettingsTests {
         world.separate([0, 1])
         world.changeSettings(of: 2) { $0.relay = .off }
         #expect(!world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
-        world.changeSettings(of: 2) { $0.relay = .usual }
+        world.changeSettings(of: 2) { $0.relay = .unlimited }
         #expect(world.run(until: world.now + .seconds(60)) { $0.isFullyConnected })
         #expect(world.node(of: 2)?.relaying.carried.count == 1)
         world.changeSettings(of: 2) { $0.relay = .off }

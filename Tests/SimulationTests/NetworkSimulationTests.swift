@@ -77,7 +77,7 @@ struct NetworkSimulationTests {
             #expect(
                 !lost.isEmpty && lost.allSatisfy { $0 < 15 },
                 "\(near) to \(far) lost \(lost): \(network.world.traceTail())")
-            #expect(network.peer(far, of: near)?.tunnel == .working)
+            #expect(network.peer(far, of: near)?.link == .working)
 
             network.world.network.setFilter(nil, of: 1)
             // A relay drops a few packets while the ends of its own path change it one after the other.
@@ -121,13 +121,14 @@ struct NetworkSimulationTests {
         network.world.network.setFilter(RouterFilter(types: RouterFilter.wireGuardTypes), of: 1)
         _ = network.lostPings(from: 1, to: 0, for: 15)
         for _ in 0..<30 {
-            #expect(network.peer(0, of: 1)?.tunnel == .failed)
+            #expect(network.peer(0, of: 1)?.link == .failed)
             network.world.run(until: network.world.now + .seconds(20))
         }
         network.world.network.setFilter(nil, of: 1)
         network.world.run(until: network.world.now + .seconds(60))
-        #expect(network.peer(0, of: 1)?.tunnel == .working, "\(network.world.traceTail())")
+        #expect(network.peer(0, of: 1)?.link != .failed, "\(network.world.traceTail())")
         #expect(network.lostPings(from: 1, to: 0, for: 5) == [])
+        #expect(network.peer(0, of: 1)?.link == .working)
     }
 
     @Test("A one-way stream is no failure, also on a lossy link", arguments: [0, 0.2], seeds)

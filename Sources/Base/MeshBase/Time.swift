@@ -124,3 +124,9 @@ package func earlier(_ first: BootInstant?, _ second: BootInstant?) -> BootInsta
     case (let first?, let second?): min(first, second)
     }
 }
+
+/// The later of two optional times; `nil` means "never yet".
+package func later(_ first: BootInstant?, _ second: BootInstant?) -> BootInstant? {
+    guard let first, let second else { return first ?? second }
+    return max(first, second)
+}

@@ -138,11 +138,12 @@ package struct PeerModel: Codable, Hashable, Sendable {
         guard state != .dead, state != .left else { return }
         path = peer.endpoint.map(Path.init)
         endpoint = peer.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" }
-        if peer.tunnel == .failed { tunnelFailed = true }
+        if peer.link == .failed { tunnelFailed = true }
         if peer.refusesJoined { refusesJoined = true }
         pathState =
             switch peer.path?.condition {
-            case _ where peer.tunnel != .working: .probing
+            case _ where peer.link == .failed: .probing
+            case _ where peer.link == .waiting && peer.receivedBytes == 0: .probing
             case .active: .active
             case .probing: .probing
             case .idle, nil: .idle

@@ -149,7 +149,8 @@ extension NodeOption {
     package static let relay = NodeOption(
         "relay", "rate",
         "Limit the traffic that this node relays for peers that have no direct path: "
-            + "off, unlimited, or a rate in bits per second. (default: 10M)",
+            + "off, unlimited, or a rate in bits per second. The node's own traffic has priority. "
+            + "(default: unlimited)",
         takes: "off, unlimited or a rate in bits per second, such as 10M (at least 64k)",
         relayBudget
     ) { $0.relay = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPN_RELAY_SERVICE")

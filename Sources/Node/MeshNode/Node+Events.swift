@@ -37,7 +37,7 @@ extension Node {
             guard reachability.exclusion(of: address) == nil else { return }
             let former = reachability.paths.address(of: member)
             reachability.tunnelPacketReceived(
-                member, from: address, members[member]?.activity, &context)
+                member, from: address, members[member], &context)
             // Undo the tunnel's own roaming. A new selection has its own event.
             guard let former, former == reachability.paths.address(of: member) else { return }
             peering.setEndpoint(of: member, to: former, &context)
@@ -68,6 +68,7 @@ extension Node {
         case .frame(let frame, let member):
             peering.send(frame, to: member, &context)
             restricted.send(frame, to: member, &context)
+        case .frames(let frames, let member): peering.send(frames, to: member, &context)
         case .frameReceived(let frame, let member, let path): receive(frame, from: member, on: path)
         case .certificateFound(let certificate, let isHeard):
             guard trust.rules.accepts(certificate),
@@ -149,7 +150,7 @@ extension Node {
         case .pathBroke(let member):
             context.revisions.paths &+= 1
             peering.swim.probeSoon(member, at: context.now.boot)
-            peering.monitor.doubt(member, in: peering.known, at: context.now.boot)
+            peering.peerLinks.doubt(member, in: peering.known, at: context.now.boot)
         case .pathRecovered(let member):
             peering.resumeHandshake(with: member, at: context.now.boot)
         case .pathFiltered(let member, let address):

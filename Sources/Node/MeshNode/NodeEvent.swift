@@ -46,6 +46,8 @@ enum NodeEvent: Sendable {
     /// A handshake or a timer changed a tunnel's sessions or endpoint.
     case tunnel(TunnelAction)
     case frame(ControlFrame, to: NodeID)
+    /// Frames of one size, which can share a system call.
+    case frames([ControlFrame], to: NodeID)
     case frameReceived(ControlFrame, from: NodeID, on: SocketAddress?)
     /// `isHeard` means that some node has seen the certificate's holder running.
     case certificateFound(MembershipCertificate, isHeard: Bool)

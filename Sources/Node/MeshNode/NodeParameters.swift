@@ -49,7 +49,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// How many backups of the cluster this machine keeps; 0 if it fetches none.
     package var keptBackups: Int = 0
     /// How much traffic this machine relays for members that have no direct path.
-    package var relay = RelayBudget.usual
+    package var relay: RelayBudget = .unlimited
     /// Whether this machine pays for its traffic, and minimizes its overhead.
     package var isMetered: Bool = false
     /// Whether to request a port mapping from the gateway.
@@ -180,10 +180,8 @@ package enum RelayBudget: Hashable, Sendable {
     case off
     /// Bytes per second, across all channels.
     case limited(bytesPerSecond: UInt64)
+    /// What the machine's own traffic leaves of its link.
     case unlimited
-
-    /// 10 Mbit/s: usable for work, and unnoticeable on a home connection.
-    package static let usual = RelayBudget.limited(bytesPerSecond: 1_250_000)
 }
 
 /// The cipher suites that a member advertises, one bit per suite.

@@ -51,6 +51,14 @@ package struct BacklogLimit: BitwiseCopyable {
         return used < UInt16(clamping: bytes / 32)
     }
 
+    /// Whether relayed traffic may lengthen the backlog. Beside the machine's own transfers, it must
+    /// keep the delay below the target of ``QueueDelayControl``, which would slow them down.
+    package func admitsRelayed(behind backlog: UInt32, besideOwnTraffic: Bool, at now: UInt64)
+        -> Bool
+    {
+        now >= measuredAt &+ Self.lifetime || backlog <= (besideOwnTraffic ? bytes / 8 : bytes)
+    }
+
     private static func limit(delay: UInt64, behind backlog: UInt32) -> UInt32 {
         max(UInt32(clamping: UInt64(backlog) &* longestDelay / max(delay, 1)), smallestBacklog &* 2)
     }

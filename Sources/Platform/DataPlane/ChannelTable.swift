@@ -101,7 +101,7 @@ package struct RelayTokenBucket: BitwiseCopyable {
     private var updated: UInt64 = 0
 
     private static var reserve: UInt64 { 16_384 }
-    private static var smallDatagramSize: Int { 512 }
+    static var smallDatagramSize: Int { 512 }
 
     package init() {}
 

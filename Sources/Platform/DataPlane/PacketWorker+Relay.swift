@@ -42,6 +42,10 @@ extension PacketWorker {
         outgoing.bytes = base + (total &- count)
         outgoing.count = UInt32(truncatingIfNeeded: count)
         outgoing.segment = count > segment ? UInt32(truncatingIfNeeded: segment) : 0
+        guard slot < 0 || interfaceQueue.admitsRelayed(&outgoing, to: slot, at: now) else {
+            drop(.congested)
+            return true
+        }
         if mustSendWithoutGSO(&outgoing, to: slot) {
             sendWithoutGSO(&outgoing, waits: 0)
         } else {

@@ -6,7 +6,9 @@ import LinuxIO
 extension PacketWorker {
     @inline(never)
     mutating func flushOutgoing() {
-        if now >= departure.dueAt, outgoing.messageCount > 0 { sampleQueueDelay() }
+        if outgoing.messageCount > 0 {
+            interfaceQueue.willSend(outgoing.messages, to: outgoing.slots[0], at: now)
+        }
         var position = 0
         while position < outgoing.messageCount {
             // Send everything up to the next message that cannot use GSO in one call.
@@ -24,7 +26,7 @@ extension PacketWorker {
             position = end
         }
         outgoing.clear()
-        backlog.follow(socket, at: now)
+        interfaceQueue.follow(at: now)
     }
 
     /// Whether the message must be sent without GSO. Also reports bulk traffic to the control

@@ -18,7 +18,7 @@ extension PacketWorker {
                 if count == Int(-EBADFD) { hasDevice = false }
                 break
             }
-            if reads == 0 { backlog.follow(socket, at: now) }
+            if reads == 0 { interfaceQueue.follow(at: now) }
             reads &+= 1
             bytes &+= count
             transmit(count)
@@ -175,7 +175,7 @@ extension PacketWorker {
     func recordSent(
         _ session: SessionHandle, _ slot: Int32, packets: UInt64, bytes: UInt64
     ) {
-        session.noteSent(bytes: bytes, hasData: true, at: now)
+        session.noteSent(.packets, bytes: bytes, at: now)
         counters[Int(slot)].sentPackets.add(packets)
         counters[Int(slot)].sentBytes.add(bytes)
     }

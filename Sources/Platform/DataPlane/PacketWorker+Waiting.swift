@@ -65,7 +65,7 @@ extension PacketWorker {
         }
         guard count > 0 else { return nil }
         if entries.0.revents != 0 { shared.bell.answer() }
-        if entries.1.revents & Int16(POLLERR) != 0 { collectDeparture() }
+        if entries.1.revents & Int16(POLLERR) != 0 { interfaceQueue.collectDeparture() }
         return Inputs(device: entries.2.revents != 0, socket: entries.1.revents != 0)
     }
 }

@@ -70,8 +70,7 @@ package struct PacketWorker: ~Copyable {
     /// When the last ICMP "packet too big" error was sent.
     var lastTooBigErrorAt: UInt64 = 0
     var access = AccessState()
-    var departure: DepartureSample
-    var backlog: SocketBacklog = SocketBacklog()
+    var interfaceQueue: InterfaceQueue
     var moderation = WakeModeration()
 
     /// Interface reads per round. Bounds the delay of inbound packets.
@@ -95,13 +94,13 @@ package struct PacketWorker: ~Copyable {
         coalescesOverlays = shared.device?.acceptsCoalescedOverlays ?? false
         rejectsCoalesced = shared.device?.acceptsCoalescedPackets == false
         socket = shared.socket.endpoint
-        departure = DepartureSample(dueAt: shared.socket.endpoint.enableDepartures() ? 0 : .max)
         mtu = shared.mtu
         roamsEndpoints = shared.roamsEndpoints
         drops = shared.drops
         counters = shared.counters
         peerCapacity = shared.peerCapacity
         peers = .allocate(capacity: shared.peerCapacity)
+        interfaceQueue = InterfaceQueue(of: socket, peers: peers, counters: counters)
         endpoints = .allocate(capacity: shared.peerCapacity)
         queues = .allocate(capacity: shared.peerCapacity)
         tableAddress = shared.publishedTable

@@ -101,7 +101,10 @@ package final class UDPSocket: Sendable {
 
     /// Sends equal-sized datagrams as one GSO message. Returns whether the kernel accepted it.
     package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) -> Bool {
-        Array(datagrams.joined()).withUnsafeBufferPointer {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(datagrams.count * (datagrams.first?.count ?? 0))
+        for datagram in datagrams { bytes += datagram }
+        return bytes.withUnsafeBufferPointer {
             send($0, segmentSize: datagrams.first?.count ?? 0, to: destination)
         }
     }

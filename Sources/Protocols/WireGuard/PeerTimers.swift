@@ -96,9 +96,3 @@ extension EstablishedSession {
         return false
     }
 }
-
-private func later(_ first: BootInstant?, _ second: BootInstant?) -> BootInstant? {
-    guard let first else { return second }
-    guard let second else { return first }
-    return max(first, second)
-}

@@ -40,8 +40,13 @@ package struct SegmentationCheck: Sendable {
     /// Disjoint from the probe numbers of ``PathMTUSearch``, which uses the same acknowledgments.
     private static let numbers: UInt32 = 1 << 31
 
+    package enum Verdict: Hashable, Sendable {
+        case unchecked, usable, broken
+    }
+
+    package private(set) var verdict: Verdict = .unchecked
     /// Whether GSO can be used for the peer.
-    package private(set) var isUsable = true
+    package var isUsable: Bool { verdict != .broken }
     private var round: Round?
     private var roundCount = 0
     /// Rounds that contradicted the current setting, minus those that confirmed it.
@@ -138,10 +143,11 @@ package struct SegmentationCheck: Sendable {
             contraryRounds += arrives == isUsable ? -1 : 1
         }
         if contraryRounds >= SegmentationCheck.majority {
-            isUsable.toggle()
+            verdict = isUsable ? .broken : .usable
             actions.append(.changed)
             idleUntil = now + SegmentationCheck.interval
         } else if contraryRounds < 0 {
+            if isUsable { verdict = .usable }
             idleUntil = now + SegmentationCheck.interval
         } else if roundCount >= SegmentationCheck.roundLimit {
             idleUntil = now + SegmentationCheck.undecidedInterval

@@ -13,7 +13,8 @@ struct SessionState: ~Copyable {
     @usableFromInline let receiveKey: PacketKeyHandle
 
     @usableFromInline let nextCounter = Atomic<UInt64>(0)
-    @usableFromInline let lastDataSent = Atomic<UInt64>(.max)
+    @usableFromInline let lastPacketSent = Atomic<UInt64>(.max)
+    @usableFromInline let lastFrameSent = Atomic<UInt64>(.max)
     @usableFromInline let lastSent = Atomic<UInt64>(.max)
     @usableFromInline let bytesSent = Atomic<UInt64>(0)
 
@@ -39,8 +40,10 @@ struct SessionState: ~Copyable {
     }
 
     var activity: SessionActivity {
-        SessionActivity(
-            lastDataSent: instant(lastDataSent), lastSent: instant(lastSent),
+        let packet = instant(lastPacketSent)
+        return SessionActivity(
+            lastPacketSent: packet, lastDataSent: later(packet, instant(lastFrameSent)),
+            lastSent: instant(lastSent),
             lastDataReceived: instant(lastDataReceived), lastReceived: instant(lastReceived),
             messagesSent: nextCounter.load(ordering: .relaxed),
             messagesReceived: messagesReceived.load(ordering: .relaxed),
@@ -52,6 +55,11 @@ struct SessionState: ~Copyable {
         let nanoseconds = stored.load(ordering: .relaxed)
         return nanoseconds == .max ? nil : BootInstant(nanoseconds: nanoseconds)
     }
+}
+
+/// What a transport datagram carries.
+@frozen public enum SessionPayload: Sendable {
+    case packets, frame, keepalive
 }
 
 /// An unretained pointer to a session, for the packet loops.
@@ -129,11 +137,15 @@ struct SessionState: ~Copyable {
         return isNew
     }
 
-    /// Records packets that were sealed; `bytes` counts whole datagrams.
+    /// Records what was sealed; `bytes` counts whole datagrams.
     @inlinable @inline(__always)
-    public func noteSent(bytes: UInt64, hasData: Bool, at now: UInt64) {
+    public func noteSent(_ payload: SessionPayload, bytes: UInt64, at now: UInt64) {
         state.pointee.lastSent.store(now, ordering: .relaxed)
-        if hasData { state.pointee.lastDataSent.store(now, ordering: .relaxed) }
+        switch payload {
+        case .packets: state.pointee.lastPacketSent.store(now, ordering: .relaxed)
+        case .frame: state.pointee.lastFrameSent.store(now, ordering: .relaxed)
+        case .keepalive: break
+        }
         state.pointee.bytesSent.wrappingAdd(bytes, ordering: .relaxed)
     }
 

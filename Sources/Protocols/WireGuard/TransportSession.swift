@@ -55,26 +55,28 @@ public final class TransportSession: @unchecked Sendable {
     /// An empty plaintext is a keepalive. `nil` when the counter is exhausted or the session is
     /// older than REJECT_AFTER_TIME ("WireGuard" section 6.2).
     package func seal(
-        _ plaintext: [UInt8], paddedTo limit: Int = .max, at now: BootInstant
+        _ plaintext: [UInt8], as payload: SessionPayload = .frame, paddedTo limit: Int = .max,
+        at now: BootInstant
     ) -> [UInt8]? {
         guard handle.isUsable(at: now.nanoseconds), let counter = handle.reserve(1) else {
             return nil
         }
-        return seal(plaintext, counter: counter, paddedTo: limit, at: now)
+        return seal(plaintext, as: payload, counter: counter, paddedTo: limit, at: now)
     }
 
-    /// Like ``seal(_:paddedTo:at:)``, but returns the datagrams of two ``Fragment``s.
+    /// Like ``seal(_:as:paddedTo:at:)``, but returns the datagrams of two ``Fragment``s.
     package func sealFragments(of plaintext: [UInt8], at now: BootInstant) -> [[UInt8]]? {
         guard handle.isUsable(at: now.nanoseconds), let first = handle.reserve(2) else {
             return nil
         }
         return zip(Fragment.split(plaintext), first...).map {
-            seal($0, counter: $1, paddedTo: 0, at: now)
+            seal($0, as: .frame, counter: $1, paddedTo: 0, at: now)
         }
     }
 
     private func seal(
-        _ plaintext: [UInt8], counter: UInt64, paddedTo limit: Int, at now: BootInstant
+        _ plaintext: [UInt8], as payload: SessionPayload, counter: UInt64, paddedTo limit: Int,
+        at now: BootInstant
     ) -> [UInt8] {
         let handle = self.handle
         var padded = plaintext
@@ -90,7 +92,7 @@ public final class TransportSession: @unchecked Sendable {
             filled = count
         }
         handle.noteSent(
-            bytes: UInt64(count), hasData: !plaintext.isEmpty, at: now.nanoseconds)
+            plaintext.isEmpty ? .keepalive : payload, bytes: UInt64(count), at: now.nanoseconds)
         return datagram
     }
 
@@ -130,6 +132,7 @@ public final class TransportSession: @unchecked Sendable {
 
 /// A session's traffic statistics, which drive the tunnel's timers.
 package struct SessionActivity: Hashable, Sendable {
+    package var lastPacketSent: BootInstant?
     /// A keepalive counts as sent and received but not as data.
     package var lastDataSent: BootInstant?
     package var lastSent: BootInstant?

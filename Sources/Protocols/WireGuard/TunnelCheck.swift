@@ -79,12 +79,6 @@ package struct TunnelCheck: Sendable {
     /// Lets only a pong end the check. Packets from the peer do not show that those to it arrive.
     package mutating func doubt() { isDoubted = true }
 
-    /// Counts the tunnel as failed without further pings. The next poll starts them again.
-    package mutating func giveUp(at now: BootInstant) {
-        failedAt = failedAt ?? now
-        restart(at: now)
-    }
-
     /// Call this once per second.
     ///
     /// - Parameter grace: extra time for the pings, because either node may be overloaded.

@@ -173,6 +173,10 @@ extension Simulation {
         step(machines[index], .bulkSent(key))
     }
 
+    package func sendBulk(from index: Int, toGuest key: StaticPublicKey) {
+        step(machines[index], .bulkSent(key))
+    }
+
     func stop(_ machine: SimulatedMachine) {
         guard machine.isUp else { return }
         tell("\(machine.name) stops")

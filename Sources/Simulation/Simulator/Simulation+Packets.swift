@@ -97,7 +97,8 @@ extension Simulation {
         }
         defer { if peer.isSampled { step(machine, .packetSampled(peer.key, tcpPorts: [])) } }
         guard let endpoint = peer.endpoint,
-            let datagram = peer.sending?.seal(packet.encoded, at: machine.clock.local(now))
+            let datagram = peer.sending?.seal(
+                packet.encoded, as: .packets, at: machine.clock.local(now))
         else { return step(machine, .sessionWanted(peer.key)) }
         let bytes =
             peer.channel == 0 ? datagram : RelayFrame.encapsulate(datagram, channel: peer.channel)

@@ -16,6 +16,18 @@ struct BacklogLimitTests {
         #expect(limit.bytes == expected)
     }
 
+    @Test(
+        "Relayed traffic gets an eighth of it beside own transfers, and no limit that is outdated")
+    mutating func relayedTraffic() {
+        limit.record(delay: 200 * millisecond, behind: 500_000, at: start)
+        #expect(limit.admitsRelayed(behind: 100_000, besideOwnTraffic: false, at: start))
+        #expect(!limit.admitsRelayed(behind: 100_001, besideOwnTraffic: false, at: start))
+        #expect(limit.admitsRelayed(behind: 12_500, besideOwnTraffic: true, at: start))
+        #expect(!limit.admitsRelayed(behind: 12_501, besideOwnTraffic: true, at: start))
+        let later = start + BacklogLimit.lifetime
+        #expect(limit.admitsRelayed(behind: 500_000, besideOwnTraffic: true, at: later))
+    }
+
     @Test("A waiting datagram lowers it only if the driver reports departures")
     mutating func waiting() {
         limit.recordWaiting(for: 200 * millisecond, behind: 500_000, at: start)

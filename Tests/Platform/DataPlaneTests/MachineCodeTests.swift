@@ -32,6 +32,7 @@ struct MachineCodeTests {
         "12AccessPolicy12ParsedPacketV", "12AccessPolicy16PacketClassifierV7verdict",
         "12AccessPolicy15PacketDirectionO", "12AccessPolicy13PacketVerdictO",
         "9DataPlane12UDPFlowTableV", "9DataPlane17QueueDelayControlV",
+        "9DataPlane14InterfaceQueueV6sample",
         "checksum_add_words", "memcpy", "memset", "memmove", "sched_yield", "__stack_chk_fail",
     ]
 

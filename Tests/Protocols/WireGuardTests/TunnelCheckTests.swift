@@ -91,14 +91,6 @@ struct TunnelCheckTests {
         #expect(silence.run(seconds: 6)[6] == .fail)
     }
 
-    @Test("A check that was given up counts as failed, and pings at the next poll")
-    func givingUp() {
-        var silence = Silence()
-        silence.check.giveUp(at: silence.now)
-        #expect(silence.check.failedAt == silence.now)
-        #expect(silence.run(seconds: 1) == [1: .ping(count: 1)])
-    }
-
     @Test("A failed tunnel without traffic is checked less and less often")
     func backoff() {
         var silence = Silence()

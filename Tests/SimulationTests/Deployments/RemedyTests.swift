@@ -53,7 +53,7 @@ struct RemedyTests {
             sites: [.init(nat: nil), .init(nat: .symmetricSequential, blocksUDP: true)],
             machines: [Machine(0, [.invited, .metered]), Machine(1, site: 1)]),
         "set --address": site(three, .counted, [.init(.setAddress, 1)]),
-        "set --relay 10M` on 45.32.0.10": Deployment(
+        "set --relay unlimited` on 45.32.0.10": Deployment(
             seed: 1, token: .meshOnly,
             sites: [.init(nat: nil), .init(nat: .symmetric, blocksUDP: true)],
             machines: [Machine(0, [.hub, .noRelay]), Machine(1, site: 1)]),
@@ -67,7 +67,7 @@ struct RemedyTests {
                 Machine(0, role: .agent, [.late]), Machine(1, site: 1),
                 Machine(2, site: 2, role: .agent),
             ]),
-        "set --relay 10M": sites(hub: [.hub], [.init(.setRelay, 0)]),
+        "set --relay unlimited": sites(hub: [.hub], [.init(.setRelay, 0)]),
         "set --no-metered": sites(hub: [.hub, .metered]),
         "forget n2": site(three, .counted, [.init(.destroy, 2)]),
         "cluster restore --without n1 --without n2": site(

@@ -141,7 +141,7 @@ extension Remedy.Option {
         case .exitNode(let name): ("exit-node", name)
         case .address(let address): ("address", address)
         case .additionalPeer: ("peer", "HOST:PORT")
-        case .defaultRelay: ("relay", "10M")
+        case .defaultRelay: ("relay", "unlimited")
         case .notMetered: ("metered", "off")
         }
     }

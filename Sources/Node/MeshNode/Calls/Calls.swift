@@ -17,7 +17,7 @@ package enum CallOutput: Hashable, Sendable {
 
 /// The node component that carries requests and responses between nodes.
 ///
-/// Only the caller retransmits, and it pulls the response one window at a time. A request is served
+/// Only the caller retransmits, and it pulls the response with a sliding window. A request is served
 /// at most once.
 package struct Calls: Sendable {
     private struct Outgoing: Sendable {
@@ -28,9 +28,11 @@ package struct Calls: Sendable {
         var firstMissing: UInt16 = 0
         /// 0 until a part has arrived.
         var partCount: UInt16 = 0
-        /// How many parts are requested at once.
+        /// How many parts may be on their way.
         var window: UInt16 = Calls.batch
+        /// The window is measured when all parts before this one have arrived.
         var windowEnd: UInt16 = Calls.batch
+        var firstUnrequested: UInt16 = Calls.batch
         var retryAt: BootInstant
         var heardAt: BootInstant
         let endsAt: BootInstant
@@ -79,8 +81,7 @@ package struct Calls: Sendable {
         for id in outgoing.keys.sorted() {
             guard let call = outgoing[id], call.retryAt <= now else { continue }
             if now < min(call.heardAt + Self.silenceLimit, call.endsAt) {
-                outgoing[id]?.window = Self.batch
-                advance(id, &context)
+                restart(id, window: Self.batch, &context)
             } else {
                 finish(id, .failure(.timedOut), &context)
             }
@@ -129,20 +130,30 @@ package struct Calls: Sendable {
         outgoing[id] = Outgoing(
             target: member.certificate.nodeID, request: request, retryAt: now, heardAt: now,
             endsAt: now + Self.durationLimit)
-        advance(id, &context)
+        restart(id, window: Self.batch, &context)
         return id
     }
 
-    private mutating func advance(_ id: UInt64, _ context: inout StepContext) {
-        guard let call = outgoing[id] else { return }
-        outgoing[id]?.retryAt = context.now.boot + Self.retryInterval
-        outgoing[id]?.windowEnd = call.firstMissing + call.window
-        if let request = call.request {
-            return send(.request(request), id, to: call.target, &context)
-        }
-        let end = min(call.firstMissing + call.window, max(call.partCount, call.firstMissing + 1))
-        for first in stride(from: call.firstMissing, to: end, by: Int(Self.batch)) {
-            send(.fetch(from: first), id, to: call.target, &context)
+    /// Sends the request, or fetches again from the first part that is missing.
+    private mutating func restart(_ id: UInt64, window: UInt16, _ context: inout StepContext) {
+        guard var call = outgoing.removeValue(forKey: id) else { return }
+        call.window = window
+        call.windowEnd = call.firstMissing + window
+        call.firstUnrequested = call.firstMissing + Self.batch
+        call.retryAt = context.now.boot + Self.retryInterval
+        let body = call.request.map(CallMessage.Body.request) ?? .fetch(from: call.firstMissing)
+        send(body, id, to: call.target, &context)
+        fillWindow(of: &call, id, &context)
+        outgoing[id] = call
+    }
+
+    private func fillWindow(of call: inout Outgoing, _ id: UInt64, _ context: inout StepContext) {
+        call.firstUnrequested = max(call.firstUnrequested, call.firstMissing)
+        while call.firstUnrequested < call.partCount,
+            call.firstUnrequested + Self.batch <= call.firstMissing + call.window
+        {
+            send(.fetch(from: call.firstUnrequested), id, to: call.target, &context)
+            call.firstUnrequested += Self.batch
         }
     }
 
@@ -152,8 +163,11 @@ package struct Calls: Sendable {
         }
         guard var call = outgoing.removeValue(forKey: message.id) else { return }
         (call.request, call.heardAt) = (nil, context.now.boot)
+        var hasGap = false
         if case .part(let index, let count, let bytes) = message.body {
-            call.parts[index] = bytes
+            hasGap =
+                call.parts.updateValue(bytes, forKey: index) == nil
+                && index + 1 == min(call.firstUnrequested, count) && index > call.firstMissing
             call.partCount = count
             while call.parts[call.firstMissing] != nil { call.firstMissing += 1 }
             guard call.firstMissing < count else {
@@ -164,13 +178,18 @@ package struct Calls: Sendable {
                     message.id, .success((0..<count).flatMap { call.parts[$0] ?? [] }), &context)
             }
         }
-        let isWindowComplete = call.firstMissing >= call.windowEnd
-        // A window grows only if twice as much would arrive in time, which spares slow links.
-        if isWindowComplete, context.now.boot + Self.retryInterval / 2 < call.retryAt {
-            call.window = min(call.window * 2, Self.windowLimit)
+        if call.firstMissing >= call.windowEnd {
+            // A window grows only if twice as much would arrive in time, which spares slow links.
+            if context.now.boot + Self.retryInterval / 2 < call.retryAt {
+                call.window = min(call.window * 2, Self.windowLimit)
+            }
+            call.windowEnd = call.firstMissing + call.window
+            call.retryAt = context.now.boot + Self.retryInterval
         }
+        fillWindow(of: &call, message.id, &context)
         outgoing[message.id] = call
-        if isWindowComplete { advance(message.id, &context) }
+        // The last part that was requested has overtaken another, which is probably lost.
+        if hasGap { restart(message.id, window: max(call.window / 2, Self.batch), &context) }
     }
 
     private mutating func finish(
@@ -232,12 +251,17 @@ package struct Calls: Sendable {
             return send(.rejected(.tooLarge), call.id, to: call.caller, &context)
         }
         guard first < count else { return discardResponse(at: position, now: context.now.boot) }
-        for index in (0..<count).dropFirst(first).prefix(Int(Self.batch)) {
-            let bytes = Array(response.dropFirst(index * size).prefix(size))
-            send(
-                .part(index: UInt16(clamping: index), count: UInt16(clamping: count), bytes),
-                call.id, to: call.caller, &context)
+        let frames = (first..<min(first + Int(Self.batch), count)).map { index in
+            let bytes = Array(response[(index * size)..<min((index + 1) * size, response.count)])
+            let part = CallMessage.Body.part(
+                index: UInt16(clamping: index), count: UInt16(clamping: count), bytes)
+            return ControlFrame(kind: .call, body: CallMessage(id: call.id, part).encoded)
         }
+        // The last part is shorter.
+        guard first + frames.count == count else {
+            return context.emit(.frames(frames, to: call.caller))
+        }
+        for frame in frames { context.emit(.frame(frame, to: call.caller)) }
     }
 
     /// Keeps only the ID, so that a delayed copy of the request is not served.

@@ -48,6 +48,7 @@ extension Guests {
         // Routes in use, not accepted blocks: those may cover this machine's LAN or the Internet.
         let networks = machines.meshPrefixes + machines.ownFacts.offeredNetworks + routedSubnets
         let withExit = networks + (machines.ownFacts.offeredExit?.blocks ?? [])
+        let usesSegmentation = machines.members.provesSegmentation
         return tunnels.sorted { $0.key < $1.key }.map { key, tunnel in
             // The guest may use its addresses here only once this node is its serving member.
             let isHere = server(of: key) == node
@@ -56,8 +57,7 @@ extension Guests {
                 prefixes: isHere ? (addresses[key] ?? []).map { IPPrefix(host: $0) } : [],
                 sending: tunnel.endpoint == nil ? nil : tunnel.sending,
                 receiving: tunnel.sessions,
-                // A standard WireGuard app cannot be probed to check that GSO works.
-                usesSegmentation: false, isGuest: true,
+                usesSegmentation: usesSegmentation, isGuest: true,
                 guestDestinations: book.guests[key]?.allowsExit == true ? withExit : networks
             )
         }

@@ -100,7 +100,7 @@ package struct MachineDirectory: Sendable {
                 isResponsive: member.state == .alive && path?.state != .broken
                     && path?.state != .filtered,
                 isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip,
-                lastResponse: member.activity?.received)
+                lastResponse: member.lastReply)
         ]
     }
 }

@@ -45,10 +45,8 @@ package struct Member: Sendable {
     var packetQueuedAt: BootInstant?
     /// When a packet thread last sampled a packet that did not use one of the datastore's ports.
     var applicationPacketAt: BootInstant?
-    /// The bytes received through the tunnel when the member last left or was declared dead.
-    var receivedBeforeAbsence: UInt64?
-    /// Whether the tunnel had failed before the member was last declared dead.
-    var hadFailedTunnel: Bool = false
+    /// When a control frame was last sent that something waits for.
+    var requestSentAt: BootInstant?
     /// When a long-absent neighbor is next searched for.
     var nextSearch = BootInstant.zero
     /// When a rekey was last reported for getting no response.
@@ -62,10 +60,6 @@ package struct Member: Sendable {
     /// The path MTU search; `nil` until there is a session.
     var pathMTU: PathMTUSearch?
     var segmentation = SegmentationCheck()
-    /// When the last background frame was sent, and the last data before it.
-    private var background: (sentAt: BootInstant, dataBefore: BootInstant?)?
-    /// When the last control frame was sent, and the last IP packet before it.
-    private var lastFrame: (sentAt: BootInstant, packetBefore: BootInstant?)?
     /// Bytes counted on closed sessions.
     private var retiredTraffic = Traffic()
 
@@ -80,9 +74,11 @@ package struct Member: Sendable {
     /// Whether packets or control frames wait for a session.
     var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
 
-    /// Whether an application has recently sent the member a packet, with or without a session.
+    /// When an application last sent the member a packet, with or without a session.
+    var lastPacket: BootInstant? { later(packetQueuedAt, latest(\.lastPacketSent)) }
+
     func wasSentPacket(within age: Duration, at now: BootInstant) -> Bool {
-        [packetQueuedAt, activity?.packetSent].contains { $0.map { now - $0 < age } == true }
+        lastPacket.map { now - $0 < age } ?? false
     }
 
     /// Whether the member is alive or suspect.
@@ -110,40 +106,18 @@ package struct Member: Sendable {
         sessions.reduce(retiredTraffic) { $0 + Traffic($1.activity) }
     }
 
-    /// Records a frame that is about to be sent, so that ``activity`` can tell it from IP packets.
-    mutating func noteFrame(isBackground: Bool, at now: BootInstant) {
-        let before = activity
-        lastFrame = (now, before?.packetSent)
-        if isBackground { background = (now, before?.sent) }
+    /// Returns the latest such time of all sessions; `nil` if no session can send.
+    func latest(_ time: (SessionActivity) -> BootInstant?) -> BootInstant? {
+        sending == nil ? nil : sessions.reduce(nil) { later($0, time($1.activity)) }
     }
 
-    /// When tunnel data last passed; `nil` without a session. Background frames do not count as sent
-    /// data, because nothing waits for them.
-    var activity: PathActivity? {
-        guard sending != nil else { return nil }
-        var result = PathActivity()
-        for session in sessions {
-            let activity = session.activity
-            if let time = activity.lastDataSent { result.sent = max(result.sent ?? time, time) }
-            if let time = activity.lastReceived {
-                result.received = max(result.received ?? time, time)
-            }
-        }
-        result.anySent = result.sent
-        result.packetSent = result.sent == lastFrame?.sentAt ? lastFrame?.packetBefore : result.sent
-        if let background, result.sent == background.sentAt { result.sent = background.dataBefore }
-        return result
-    }
-}
+    /// When an authenticated packet last arrived.
+    var lastReply: BootInstant? { latest(\.lastReceived) }
 
-/// When data was last sent to and received from a member.
-struct PathActivity {
-    var sent: BootInstant?
-    var received: BootInstant?
-    /// Like ``sent``, but without any control frames.
-    var packetSent: BootInstant?
-    /// Like ``sent``, but with the background frames.
-    var anySent: BootInstant?
+    /// When a packet or a request was last sent.
+    var lastDemand: BootInstant? {
+        sending == nil ? nil : later(requestSentAt, latest(\.lastPacketSent))
+    }
 }
 
 /// Bytes of tunnel datagrams in both directions.

@@ -27,7 +27,7 @@ struct PathMTUProber: Sendable {
         // links.
         guard full - SessionHandle.overhead <= ControlFrame.probeBodyLimit else { return }
         let now = context.now.boot
-        let hasData = found.activity?.sent.map { now - $0 < MemberSearchSchedule.interval } ?? false
+        let hasData = found.lastDemand.map { now - $0 < MemberSearchSchedule.interval } ?? false
         guard load.isSmall || hasData || found.hasQueuedPackets else {
             known[member]?.pathMTU?.end()
             return
@@ -109,11 +109,10 @@ struct PathMTUProber: Sendable {
 
 extension MemberTable {
     /// Builds a probe of `size` bytes with request ID `number`. Returns it with its destination.
-    mutating func pathProbe(
+    func pathProbe(
         to member: NodeID, size: Int, number: UInt32, _ context: inout StepContext
     ) -> (datagram: [UInt8], endpoint: SocketAddress)? {
         guard let found = self[member], let endpoint = found.endpoint else { return nil }
-        self[member]?.noteFrame(isBackground: true, at: context.now.boot)
         let plaintext = size - SessionHandle.overhead
         let body = [UInt8](repeating: 0, count: plaintext - ControlFrame.headerCount)
         let payload = ControlFrame(kind: .pathProbe, requestID: number, body: body).encode()

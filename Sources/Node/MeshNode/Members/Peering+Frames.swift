@@ -25,19 +25,29 @@ extension Peering {
         }
     }
 
+    /// Sends frames of one size in one batch, once UDP GSO is known to work for the member.
+    mutating func send(_ frames: [ControlFrame], to member: NodeID, _ context: inout StepContext) {
+        segmentationProber.bulkSent(to: member, in: &known, &context)
+        guard let found = known[member], found.segmentation.verdict == .usable,
+            let batch = found.sealBatch(frames, &context)
+        else { return frames.forEach { send($0, to: member, &context) } }
+        known[member]?.requestSentAt = context.now.boot
+        context.emit(batch)
+    }
+
     /// - Parameter path: `nil` for the selected path.
     mutating func sendSealed(
         _ payload: [UInt8], to member: NodeID, on path: SocketAddress? = nil,
         _ context: inout StepContext
     ) {
         let now = context.now.boot
-        known[member]?.noteFrame(isBackground: ControlFrame.isBackground(payload), at: now)
         guard let found = known[member], let endpoint = path ?? found.endpoint,
             let datagrams = found.seal(payload, at: now)
         else {
             context.drop("frame without session")
             return
         }
+        if !ControlFrame.isBackground(payload) { known[member]?.requestSentAt = now }
         for datagram in datagrams {
             context.countSent(datagram.count, as: ControlFrame.name(of: payload))
             context.emit(.send(datagram, to: endpoint))
@@ -80,7 +90,7 @@ extension Peering {
     }
 
     mutating func receivePong(_ id: UInt32, from member: NodeID, _ context: inout StepContext) {
-        monitor.receivePong(id, from: member)
+        if id == PeerLinks.pingID { peerLinks.endCheck(of: member) }
         guard let roundTrip = pings.finish(id, at: context.now.boot) else { return }
         context.act(.pong(id: id, roundTrip: roundTrip))
     }
@@ -91,9 +101,9 @@ extension Peering {
         mtuProber.search(for: member, in: &known, load, &context)
     }
 
-    /// Handles a report of bulk traffic to a member.
+    /// Handles a report of bulk traffic to a member or a guest.
     mutating func bulkSent(to key: StaticPublicKey, _ context: inout StepContext) {
-        guard let member = keys.holder(of: key) else { return }
+        guard let member = keys.holder(of: key) ?? known.all.segmentationWitness else { return }
         segmentationProber.bulkSent(to: member, in: &known, &context)
     }
 
@@ -140,6 +150,21 @@ extension Peering {
 }
 
 extension Member {
+    /// Returns `nil` without a session, or if a frame needs two datagrams.
+    fileprivate func sealBatch(_ frames: [ControlFrame], _ context: inout StepContext) -> NodeEvent?
+    {
+        let payloads = frames.map { $0.encode() }
+        guard let endpoint, let first = payloads.first,
+            first.count + SessionHandle.overhead <= pathMTU?.limit ?? .max
+        else { return nil }
+        let datagrams = payloads.flatMap { seal($0, at: context.now.boot) ?? [] }
+        guard datagrams.count == frames.count else { return nil }
+        for datagram in datagrams {
+            context.countSent(datagram.count, as: ControlFrame.name(of: first))
+        }
+        return .sendSegmented(datagrams, to: endpoint)
+    }
+
     /// Returns one datagram, or two if the payload exceeds the path MTU.
     fileprivate func seal(_ payload: [UInt8], at now: BootInstant) -> [[UInt8]]? {
         guard let room = pathMTU.map({ $0.limit - SessionHandle.overhead }) else {

@@ -3,7 +3,7 @@ import MeshBase
 import PathDiscovery
 import WireGuard
 
-/// Tracks the liveness of members with SWIM, and that of their tunnels with ``TunnelMonitor``.
+/// Tracks the liveness of members with SWIM, and that of their tunnels with ``PeerLinks``.
 extension Peering {
     /// Six initiations, and half of the time for which the old session still works.
     private static let rekeyTime: Duration = .seconds(30)
@@ -49,7 +49,7 @@ extension Peering {
 
     mutating func sessionBegan(with member: NodeID, _ context: inout StepContext) {
         let results = context.run { swim.sessionBegan(with: member, &$0) }
-        monitor.schedulePoll(at: context.now.boot)
+        peerLinks.schedulePoll(at: context.now.boot)
         if known[member]?.isConnected == true {
             mtuProber.resume(for: member, in: &known, load, &context)
         }
@@ -61,10 +61,6 @@ extension Peering {
         of member: NodeID, to state: MemberState, _ context: inout StepContext
     ) {
         guard let former = known[member]?.state, former != state else { return }
-        if state == .dead {
-            let condition = monitor.condition(of: member, in: known, at: context.now.boot)
-            known[member]?.hadFailedTunnel = condition == .failed
-        }
         known[member]?.state = state
         known[member]?.lastPresent = context.now.boot
         logState(of: member, after: former, &context)
@@ -73,6 +69,9 @@ extension Peering {
         }
         switch state {
         case .alive:
+            if former == .dead || former == .left {
+                peerLinks.restart(member, at: context.now.boot)
+            }
             // A session may have outlived a partition.
             connect(member, &context)
             if former == .unknown, ephemeral.contains(member) {
@@ -88,8 +87,6 @@ extension Peering {
                 context.emit(.memberMissing(member))
             }
         case .dead, .left:
-            let received = known[member]?.traffic.received
-            known[member]?.receivedBeforeAbsence = received
             disconnect(member)
         case .unknown:
             break
@@ -143,7 +140,7 @@ extension Peering {
         context.log(.debug, "established a session with member \(label(of: member))")
         hasUnsavedPeers = true
         if isSmall || connected.count == 1 { savePeerCache(&context) }
-        monitor.schedulePoll(at: context.now.boot)
+        peerLinks.schedulePoll(at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 
@@ -167,19 +164,17 @@ extension Peering {
 
     /// Notices the data that the packet threads have sent, once per second while a session exists.
     mutating func pollTraffic(_ context: inout StepContext) {
-        guard monitor.beginPoll(at: context.now.boot) else { return }
+        guard peerLinks.beginPoll(at: context.now.boot) else { return }
         for member in known.withSession.sorted() {
-            guard let found = known[member], found.isConnected || found.isPresent,
-                let activity = found.activity
-            else { continue }
-            monitor.schedulePoll(at: context.now.boot)
+            guard let found = known[member], found.sending != nil else { continue }
+            peerLinks.schedulePoll(at: context.now.boot)
             checkRekey(with: member, &context)
-            if let sent = activity.anySent, sent > activity.received ?? .zero {
-                monitor.watch(member, silentSince: sent, at: context.now.boot)
+            if let sent = found.latest(\.lastDataSent), sent > found.lastReply ?? .zero {
+                peerLinks.watch(member, silentSince: sent, at: context.now.boot)
             }
-            guard !isLeaving, let sent = activity.sent, sent != known[member]?.lastDataSeen else {
-                continue
-            }
+            guard !isLeaving, found.isConnected || found.isPresent, let sent = found.lastDemand,
+                sent != found.lastDataSeen
+            else { continue }
             known[member]?.lastDataSeen = sent
             context.emit(.dataSent(to: member))
             if known[member]?.isPathMeasured == false { searchPathMTU(of: member, &context) }
@@ -199,30 +194,28 @@ extension Peering {
 
     private mutating func pollTunnelChecks(_ context: inout StepContext) {
         let now = context.now.boot
-        for member in monitor.watched {
+        for member in peerLinks.watched {
             guard !isLeaving, let found = known[member] else {
-                monitor.endCheck(of: member)
+                peerLinks.endCheck(of: member)
                 continue
             }
             let isNeighbor = wantsSession(with: member)
             let isConnecting = tunnels.connectingSince(found.certificate.staticKey) != nil
-            switch monitor.poll(
+            switch peerLinks.poll(
                 found, isNeighbor: isNeighbor, isConnecting: isConnecting, load, at: now)
             {
-            case .end: monitor.endCheck(of: member)
-            case .wait: break
-            case .ping(let count): ping(member, count: count, &context)
-            case .fail: context.emit(.tunnelFailed(member))
+            case .end: peerLinks.endCheck(of: member)
+            case .ping(let count) where found.mayBePresent: ping(member, count: count, &context)
+            case .fail where found.mayBePresent: context.emit(.tunnelFailed(member))
+            case .wait, .ping, .fail: break
             }
-            if !isNeighbor { monitor.dropUnusedFailure(of: member, in: known, at: now) }
         }
-        monitor.endPoll(at: now)
     }
 
     private mutating func ping(_ member: NodeID, count: Int, _ context: inout StepContext) {
         guard let found = known[member], found.endpoint != nil, found.suites != nil else { return }
         guard found.sending != nil else { return requestSession(with: member, &context) }
-        let ping = ControlFrame(kind: .ping, requestID: TunnelMonitor.pingID, body: []).encode()
+        let ping = ControlFrame(kind: .ping, requestID: PeerLinks.pingID, body: []).encode()
         for _ in 0..<count { sendSealed(ping, to: member, &context) }
     }
 }

@@ -79,7 +79,7 @@ extension Peering {
                 known[member]?.nextSearch = now + pause
                 context.emit(.memberMissing(member))
                 guard found.isPresent, found.endpoint != nil else { continue }
-                monitor.watch(member, silentSince: now, at: context.now.boot)
+                peerLinks.watch(member, silentSince: now, at: context.now.boot)
                 if found.suites != nil { requestSession(with: member, &context) }
             }
         }

@@ -18,7 +18,7 @@ extension Peering {
         if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
         // Packets also wait for a session that exists, while its relay is unusable.
         known[member]?.packetQueuedAt = context.now.boot
-        monitor.watch(member, silentSince: context.now.boot, at: context.now.boot)
+        peerLinks.watch(member, silentSince: context.now.boot, at: context.now.boot)
         requestSession(with: member, &context)
     }
 
@@ -38,7 +38,7 @@ extension Peering {
     ) {
         guard let found = known[member] else { return }
         if found.sending == nil {
-            monitor.watch(member, silentSince: context.now.boot, at: context.now.boot)
+            peerLinks.watch(member, silentSince: context.now.boot, at: context.now.boot)
         }
         // Peers on a crowded link may all be starting. An early retransmission would invalidate the
         // response that a busy peer is about to send.
@@ -61,7 +61,7 @@ extension Peering {
         with member: Member, lostAt restart: BootInstant, _ context: inout StepContext
     ) {
         guard context.now.boot - restart >= .seconds(1),
-            member.activity?.received ?? .zero < restart
+            member.lastReply ?? .zero < restart
         else { return }
         let results = context.run {
             tunnels.reconnect(member.certificate.staticKey, ifOlderThan: restart, &$0)
@@ -130,7 +130,7 @@ extension Peering {
             known[member]?.sessions.append(session)
         case .useSession(let key, let session):
             guard let member = keys.holder(of: key) else { return }
-            if known[member]?.sending == nil { monitor.restart(member, at: context.now.boot) }
+            if known[member]?.sending == nil { peerLinks.restart(member, at: context.now.boot) }
             known[member]?.sending = session
             while let payload = known[member]?.waiting.popFirst() {
                 sendSealed(payload, to: member, &context)
@@ -239,8 +239,8 @@ extension Peering {
         guard known[member]?.endpoint != address else { return }
         known[member]?.endpoint = address
         known[member]?.segmentation.pathChanged()
-        monitor.restart(member, at: context.now.boot)
-        monitor.doubt(member, in: known, at: context.now.boot)
+        peerLinks.restart(member, at: context.now.boot)
+        peerLinks.doubt(member, in: known, at: context.now.boot)
         searchPathMTU(of: member, &context)
     }
 

@@ -11,7 +11,7 @@ import WireGuard
 ///     handshakes -> sessions              Peering+Sessions   TunnelDevice
 ///          |
 ///     control frames, pings, path probes  Peering+Frames     PendingPings, the two probers
-///     liveness of members and tunnels     Peering+Liveness   SwimInstance, TunnelMonitor
+///     liveness of members and tunnels     Peering+Liveness   SwimInstance, PeerLinks
 ///
 /// The extensions in the middle connect the types on the right, which own the state.
 struct Peering: Sendable {
@@ -28,7 +28,7 @@ struct Peering: Sendable {
     var mtuProber: PathMTUProber
     var segmentationProber: SegmentationProber
     var swim: SwimInstance
-    var monitor: TunnelMonitor = TunnelMonitor()
+    var peerLinks: PeerLinks = PeerLinks()
     var hasUnsavedPeers: Bool = false
 
     /// Every running member is discovered within this time. The ledger also lists machines that
@@ -51,7 +51,7 @@ struct Peering: Sendable {
     var deadline: BootInstant? {
         var result = earlier(searches.deadline, earlier(tunnels.deadline, swim.deadline))
         result = earlier(result, earlier(mtuProber.deadline, segmentationProber.deadline))
-        return earlier(result, earlier(monitor.deadline, pings.deadline))
+        return earlier(result, earlier(peerLinks.deadline, pings.deadline))
     }
 
     var connected: Set<NodeID> { known.connected }

@@ -96,3 +96,17 @@ struct SegmentationProber: Sendable {
         }
     }
 }
+
+/// A guest cannot respond to probes. The fault is in the sender, so the members' checks count for guests.
+extension [NodeID: Member] {
+    /// The member to probe during bulk traffic to a guest.
+    var segmentationWitness: NodeID? {
+        filter { $1.sending != nil && $1.state == .alive && $1.endpoint?.isVirtual == false }.keys
+            .min()
+    }
+
+    package var provesSegmentation: Bool {
+        values.contains { $0.segmentation.verdict == .usable }
+            && values.allSatisfy(\.segmentation.isUsable)
+    }
+}

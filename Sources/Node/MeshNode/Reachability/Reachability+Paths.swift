@@ -62,12 +62,12 @@ extension Reachability {
         let now = context.now.boot
         let isCrowded = isLinkCrowded || !isFullMesh
         for member in paths.membersDue(at: now) {
-            let activity = members[member]?.activity
-            recordActivity(of: member, activity)
+            let found = members[member]
+            recordActivity(of: member, found)
             // Responses to control frames are as late as those to probes when a large site starts.
             paths.recordUrgentTraffic(
-                to: member, sent: isCrowded ? activity?.packetSent : activity?.sent,
-                isQueued: members[member]?.hasQueuedPackets == true)
+                to: member, sent: isCrowded ? found?.latest(\.lastPacketSent) : found?.lastDemand,
+                isQueued: found?.hasQueuedPackets == true)
         }
         paths.setCrowded(isCrowded)
         paths.setGrace(grace)
@@ -75,9 +75,9 @@ extension Reachability {
         apply(results, &context)
     }
 
-    private mutating func recordActivity(of member: NodeID, _ activity: PathActivity?) {
-        guard let activity else { return }
-        paths.recordTraffic(with: member, sent: activity.sent, received: activity.received)
+    private mutating func recordActivity(of member: NodeID, _ found: Member?) {
+        guard let found, found.sending != nil else { return }
+        paths.recordTraffic(with: member, sent: found.lastDemand, received: found.lastReply)
     }
 
     // MARK: - Members
@@ -136,10 +136,10 @@ extension Reachability {
 
     /// Handles an authenticated tunnel packet from a member at `address`.
     mutating func tunnelPacketReceived(
-        _ member: NodeID, from address: SocketAddress, _ activity: PathActivity?,
+        _ member: NodeID, from address: SocketAddress, _ found: Member?,
         _ context: inout StepContext
     ) {
-        recordActivity(of: member, activity)
+        recordActivity(of: member, found)
         let results = context.run { paths.recordPacket(of: member, from: address, &$0) }
         apply(results, &context)
     }
@@ -160,7 +160,7 @@ extension Reachability {
     /// Keeps the paths to a member alive while data is sent to it, and probes them more often.
     mutating func dataSent(to member: NodeID, _ found: Member, at now: BootInstant) {
         paths.keepAlive(member, candidates: found.record?.endpoints ?? [], at: now)
-        recordActivity(of: member, found.activity)
+        recordActivity(of: member, found)
     }
 
     /// Keeps the paths to the configured peers alive, because they may be the only relays that all

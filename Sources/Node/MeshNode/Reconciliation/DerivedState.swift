@@ -79,6 +79,8 @@ extension StaleState {
             insert(.memberScan, .routes)
         }
         if old.ipv4 != new.ipv4 { insert(.forwarding) }
+        // The guests' entries depend on every member's check.
+        if old.segmentation.verdict != new.segmentation.verdict { insert(.forwarding) }
         if !old.hasTunnel(like: new) { insertTunnel(of: change.id) }
     }
 
@@ -176,7 +178,6 @@ extension Member {
             && endpointRevision == other.endpointRevision
             && pathMTU?.limit == other.pathMTU?.limit && propagatesECN == other.propagatesECN
             && reassemblesFragments == other.reassemblesFragments
-            && segmentation.isUsable == other.segmentation.isUsable
             && (state == .alive) == (other.state == .alive)
     }
 }

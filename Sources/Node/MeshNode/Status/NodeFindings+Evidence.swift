@@ -7,10 +7,6 @@ import MeshBase
 /// `waiting`, and the machine is not healthy. ``MeshContact`` and ``BackupCoverage`` follow the
 /// same rule.
 extension NodeFindings {
-    /// A packet that arrived within this time shows that the tunnels work.
-    private static let evidenceLimit: Duration = .seconds(25)
-    /// Longer than the interval at which queued packets request a session.
-    private static let sendingLimit: Duration = .seconds(10)
     /// The number of peers that `doctor` pings. One response is enough.
     private static let probeLimit: Int = 3
 
@@ -26,10 +22,11 @@ extension NodeFindings {
     /// The peers to ping for evidence about the tunnels; empty if there is some already.
     package func peersToProbe(at now: BootInstant) -> [NodeID] {
         let online = node.residents.filter { $1.state == .alive }
-        let hasEvidence = online.values.contains { member in
-            member.activity?.received.map { now - $0 < Self.evidenceLimit } ?? false
-        }
-        guard !hasEvidence else { return [] }
+        guard
+            !online.values.contains(where: {
+                node.peering.peerLinks.state(of: $0, at: now) == .working
+            })
+        else { return [] }
         // A peer that has a session needs no handshake.
         let ranked = online.map { ($1.sending == nil ? 1 : 0, $0) }.sorted(by: <)
         return ranked.prefix(Self.probeLimit).map(\.1)
@@ -38,7 +35,7 @@ extension NodeFindings {
     private func tunnelEvidence(_ status: NodeStatus) -> Diagnostic? {
         let online = status.peers.filter { $0.state == .alive && !$0.isVisitor }
         guard !online.isEmpty else { return nil }
-        let failed = online.filter { $0.tunnel == .failed }.map { status.machine($0.id) }
+        let failed = online.filter { $0.link == .failed }.map { status.machine($0.id) }
         guard failed.isEmpty else {
             return Diagnostic(
                 .tunnelFailed,
@@ -71,7 +68,7 @@ extension NodeFindings {
                 switch peer.state {
                 case .alive: false
                 case .dead, .left: true
-                case .suspect, .unknown: peer.tunnel == .failed
+                case .suspect, .unknown: peer.link == .failed
                 }
             guard isOffline, !peer.isVisitor, !reported.contains(peer.id),
                 let member = node.members[peer.id]
@@ -81,16 +78,10 @@ extension NodeFindings {
             // The datastore's connections to a server keep retransmitting after its removal.
             let areServers =
                 status.cluster.role == .server && health.machines[peer.id]?.role == .server
-            let times =
-                areServers
-                ? [member.applicationPacketAt]
-                : [member.packetQueuedAt, member.activity?.packetSent]
-            // A new suspicion or death must not hide a failed tunnel until the next packet.
-            let hasFailed = peer.state == .suspect || peer.state == .dead && member.hadFailedTunnel
-            let since: BootInstant = hasFailed ? .zero : member.lastPresent
-            return times.contains { sent in
-                sent.map { $0 > since && status.takenAt - $0 < Self.sendingLimit } ?? false
-            }
+            guard let sent = areServers ? member.applicationPacketAt : member.lastPacket,
+                status.takenAt - sent < PeerLinks.sendingLimit
+            else { return false }
+            return peer.link == .failed || sent > member.lastPresent
         }.map { status.machine($0.id) }
         guard !offline.isEmpty else { return nil }
         return Diagnostic(

@@ -98,7 +98,7 @@ package struct MemberStatus: Sendable {
     /// The families that the member forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
     package var path: PathReport?
-    package var tunnel: TunnelCondition
+    package var link: LinkState
     package var isVisitor: Bool
 }
 
@@ -113,16 +113,14 @@ extension Peering {
             id: node, hostname: hostname, ipv4: member.ipv4, ipv6: member.certificate.ipv6,
             state: member.state, stateChangedAt: member.lastPresent,
             endpoint: member.endpoint.map { paths.remote(of: $0) },
-            lastSeen: [swim.lastHeard(from: node), member.activity?.received].compactMap { $0 }
-                .max(),
+            lastSeen: later(swim.lastHeard(from: node), member.lastReply),
             sinceHandshake: tunnel?.lastHandshake.map { now - $0 },
             receivedBytes: traffic.received, sentBytes: traffic.sent,
             suite: member.sending == nil ? nil : tunnel?.suite,
             isVoter: member.certificate.roles.contains(.voter),
             refusesJoined: !member.segmentation.isUsable, offeredExit: member.facts.offeredExit,
             path: path,
-            tunnel: path?.isFiltered == true
-                ? .failed : monitor.condition(of: node, in: known, at: now),
+            link: path?.isFiltered == true ? .failed : peerLinks.state(of: member, at: now),
             isVisitor: member.facts.isVisitor)
     }
 }

@@ -164,7 +164,7 @@ extension DeploymentRun {
             try advance(seconds: 15)
         case .setMetered: technician.changeSettings(of: index) { $0.isMetered.toggle() }
         case .setRelay:
-            technician.changeSettings(of: index) { $0.relay = $0.relay == .off ? .usual : .off }
+            technician.changeSettings(of: index) { $0.relay = $0.relay == .off ? .unlimited : .off }
         case .addGuest: try commands.addGuest(on: index)
         case .accessApply: try commands.apply(AccessMatrix(bits: event.argument ?? 0))
         case .revoke, .withdraw:

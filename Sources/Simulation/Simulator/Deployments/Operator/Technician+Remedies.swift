@@ -147,7 +147,7 @@ extension Technician {
             case .hostname(let name): $0.hostname = name
             case .exitNode(let name): $0.exitNode = name == "off" ? nil : name
             case .address(let address): $0.fixedIPv4 = IPAddress(address)
-            case .defaultRelay: $0.relay = .usual
+            case .defaultRelay: $0.relay = .unlimited
             case .notMetered: $0.isMetered = false
             case .additionalPeer: break
             }
