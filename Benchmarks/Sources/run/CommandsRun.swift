@@ -15,7 +15,7 @@ struct CommandsRun {
     /// A slow transfer is stopped after this time, and counts with what has arrived.
     private static let transferSeconds: Int = 4
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: ["--baseline": "", "--rounds": "5", "--megabytes": "100", "--only": ""])
@@ -32,7 +32,7 @@ struct CommandsRun {
                 return (Candidate(name: title, suite: "", target: "", processes: []), run.workloads)
             }
         }
-        print("\n" + (try comparison.table("commands", options).text))
+        return [try comparison.table("commands", options)]
     }
 
     private func start(megabytes: Int) throws {
@@ -78,7 +78,34 @@ struct CommandsRun {
             Workload(label: "`etcdctl snapshot save` from another machine, MB/s", decimals: 1) {
                 _ in try rate(of: "\(try endpoint(Self.server)) \(snapshot)", on: 1)
             },
+            Workload(
+                rows: [("`cluster restore`, s", 1), ("`etcdctl snapshot restore` and start, s", 1)]
+            ) { _ in try restoreTimes() },
         ]
+    }
+
+    /// Both times end when one server responds with the restored data.
+    private func restoreTimes() throws -> [Double] {
+        let (server, data) = ([Self.server], lab.directory + "/restored")
+        defer { _ = try? execute(["rm", "-rf", copy, data]) }
+        try time("\(try endpoint(Self.server)) etcdctl snapshot save \(copy)", on: server)
+        let url = "http://127.0.0.1:2479"
+        let plain = try time(
+            """
+            etcdctl snapshot restore \(copy) --data-dir \(data) || exit
+            etcd --data-dir \(data) --listen-client-urls \(url) --advertise-client-urls \(url) \\
+                --listen-peer-urls http://127.0.0.1:2480 &
+            until env -i etcdctl --endpoints \(url) get --keys-only key1; do :; done; kill -9 $!
+            """, on: server)
+        let own = try time("$0 cluster restore \(copy) --yes", on: server)
+        try time(
+            "until etcdctl member list | grep -c 'started.*false' | grep -x 3; do sleep 1; done",
+            on: server)
+        try time("$0 wait-for cluster --timeout 300", on: Array(0...Self.agent))
+        try time(
+            "rm -rf \(lab.directory)/state-*/cluster/etcd.before-* \(lab.directory)/state-*/cluster.*-*/",
+            on: server)
+        return [own, plain]
     }
 
     /// etcdctl saves a snapshot only from a single endpoint.

@@ -9,6 +9,11 @@ final class Comparison {
     /// Every column has the same workloads, in the same order.
     private var columns: [(title: String, candidate: Candidate, workloads: [Workload])] = []
 
+    /// Columns with the same title are alternatives, of which a row shows the highest.
+    var titles: [String] {
+        columns.map(\.title).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+    }
+
     init(processor: Int?, tools: String) {
         self.processor = processor
         self.tools = tools
@@ -25,7 +30,7 @@ final class Comparison {
     /// Measures the workloads that have a row whose label contains the text of `--only`. The last
     /// columns divide the first candidate's figures by those of Nebula and of the baseline.
     func table(_ name: String, heading: String = "", _ options: Options) throws -> Table {
-        let titles = columns.map(\.title)
+        let groups = titles.map { title in columns.indices.filter { columns[$0].title == title } }
         let references = ["Nebula", Self.baseline].compactMap(titles.firstIndex)
         var rows: [[String]] = []
         for (index, workload) in (columns.first?.workloads ?? []).enumerated()
@@ -33,8 +38,8 @@ final class Comparison {
             || workload.rows.contains(where: { $0.label.contains(options["--only"]) })
         {
             rows += try Workload.compare(
-                columns.map { ($0.workloads[index], $0.candidate) }, with: references,
-                rounds: options.count("--rounds"))
+                columns.map { ($0.workloads[index], $0.candidate) }, groups: groups,
+                with: references, rounds: options.count("--rounds"))
         }
         let ratios = references.map { "\(titles[0]) / \(titles[$0])" }
         return Table(name, [heading] + titles + ratios, rows)

@@ -20,7 +20,7 @@ struct FallbacksRun {
         ("UDP", "meta l4proto udp"), ("TCP", "tcp dport 7104"), ("TLS", "tcp dport 443"),
     ]
 
-    static func run(_ arguments: [String]) throws {
+    static func run(_ arguments: [String]) throws -> [Table] {
         let options = try Options(
             arguments,
             defaults: ["--baseline": "", "--rounds": "3", "--seconds": "5", "--only": ""])
@@ -39,7 +39,7 @@ struct FallbacksRun {
                 )
             }
         }
-        print("\n" + (try comparison.table("fallbacks", options).text))
+        return [try comparison.table("fallbacks", options)]
     }
 
     private func start() throws -> [Workload] {

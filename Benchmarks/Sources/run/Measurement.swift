@@ -143,6 +143,16 @@ extension Lab {
         return bytes.doubleValue * 8 / Double(seconds) / 1e9
     }
 
+    /// The Mbit/s that iperf3's receiver counted after the first seconds.
+    func steadyRate(_ candidate: Candidate, _ options: [String], after: Int, seconds: Int) throws
+        -> Double
+    {
+        let end = try iperf(candidate, options + ["-O", "\(after)"], seconds: seconds)
+        guard let rate = (end["sum_received"] as? [String: Any])?["bits_per_second"] as? NSNumber
+        else { throw Failure("\(candidate.name): iperf3: \(end)") }
+        return rate.doubleValue / 1e6
+    }
+
     /// The summary of iperf3's report.
     func iperf(_ candidate: Candidate, _ options: [String], seconds: Int) throws -> [String: Any] {
         let words = ["iperf3", "-J", "-c", candidate.target, "-t", "\(seconds)"] + options

@@ -19,13 +19,16 @@ struct MeshStatus: Decodable {
 
 extension Lab {
     /// Starts a mesh of two nodes, which choose their own cipher suite and addresses.
-    func mesh(binary: String, version: String, options: [String] = []) throws -> Candidate {
+    func mesh(binary: String, version: String, options: [String] = [], optionsOfA: [String] = [])
+        throws -> Candidate
+    {
         let token = try newToken(binary: binary, file: "token")
         var processes: [Int32] = []
         for side in Side.allCases {
             let words =
                 nodeArguments(binary: binary, token: token, name: side.rawValue, port: 7103)
                 + ["--peer", "\(side.other.outer):7103"] + options
+                + (side == .a ? optionsOfA : [])
             processes.append(try start(inside(side, words), log: "mesh-\(side.rawValue)"))
         }
         for _ in 0..<100 {

@@ -17,6 +17,8 @@ struct NebulaNetwork {
     private let binary: String
     private let cipher: String
     private let lab: Lab
+    /// `nil` for one for each core.
+    var routines: Int?
     private var directory: String { "\(lab.directory)/nebula" }
 
     /// - Parameters:
@@ -54,14 +56,16 @@ struct NebulaNetwork {
         }
         // The MTU is ours, except where it must leave room for the relay's header.
         let mtu = if case .peer = role { 1_420 } else { 1_400 }
+        let cores = lab.processor == nil ? ProcessInfo.processInfo.activeProcessorCount : 1
         let text = """
             pki: {ca: \(directory)/ca.crt, cert: \(own).crt, key: \(own).key}
             \(discovery(for: role))
             punchy: {punch: true}
-            listen: {host: 0.0.0.0, port: \(Self.port), read_buffer: 8388608, write_buffer: 8388608}
-            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000\(routes)}
+            listen: {host: 0.0.0.0, port: \(Self.port), read_buffer: 8388608, write_buffer: 8388608,
+              udp_offloads: true}
+            tun: {dev: nebula0, mtu: \(mtu), tx_queue: 5000, use_offloads: true\(routes)}
             cipher: \(cipher)
-            routines: \(lab.processor == nil ? ProcessInfo.processInfo.activeProcessorCount : 1)
+            routines: \(routines ?? cores)
             logging: {level: error}
             firewall:
               outbound: [{port: any, proto: any, host: any, local_cidr: any}]
@@ -94,12 +98,14 @@ extension Lab {
     /// Starts Nebula between a and b.
     ///
     /// - Parameter subnet: the subnet behind each side.
-    func nebula(binary: String, usesAES: Bool = true, subnet: ((Side) -> String)? = nil) throws
-        -> Candidate
-    {
+    func nebula(
+        binary: String, usesAES: Bool = true, routines: Int? = nil,
+        subnet: ((Side) -> String)? = nil
+    ) throws -> Candidate {
         let version = try execute([binary, "-version"]).output.firstLine.split(separator: " ").last
-        let network = try NebulaNetwork(
+        var network = try NebulaNetwork(
             binary: binary, cipher: usesAES ? "aes" : "chachapoly", in: self)
+        network.routines = routines
         let processes = try Side.allCases.map { side in
             let words = try network.command(
                 name: side.rawValue, address: Self.nebulaAddress(of: side) + "/24",

@@ -10,7 +10,7 @@ import Foundation
 ///
 /// `--only` selects the rows whose label contains the text. `--unencrypted` adds the link without a
 /// tunnel, our engine with a null cipher, and a bare forwarder. iperf3 sends the UDP packets as fast as it
-/// can, so most are lost.
+/// can, so most are lost. Each row shows the better of Nebula with one routine and with one for each core.
 struct OverloadRun {
     private typealias Column = (title: String, start: (Lab) throws -> Candidate)
 
@@ -42,6 +42,7 @@ struct OverloadRun {
             [
                 ("`up`", { try $0.mesh(binary: binary, version: "") }),
                 ("Nebula", { try $0.nebula(binary: nebula) }),
+                ("Nebula", { try $0.nebula(binary: nebula, routines: 1) }),
             ] + baseline([])
         if options.has("--unencrypted") {
             aes += [
@@ -58,6 +59,7 @@ struct OverloadRun {
             [
                 ("`up`", { try $0.mesh(binary: binary, version: "", options: ["--aes", "off"]) }),
                 ("Nebula", { try $0.nebula(binary: nebula, usesAES: false) }),
+                ("Nebula", { try $0.nebula(binary: nebula, usesAES: false, routines: 1) }),
                 ("`tunnel`", { try $0.tunnel(binary: binary, version: "", keys: keys) }),
                 ("wireguard-go", { try $0.wireguardGo(binary: wireguardGo, keys: keys) }),
             ] + baseline(["--aes", "off"])
@@ -77,7 +79,9 @@ struct OverloadRun {
         let parts = try [0, nil].map { (processor: Int?) in
             let comparison = Comparison(processor: processor, tools: tools)
             defer { comparison.remove() }
-            for column in columns {
+            // On one core, both of Nebula's configurations have one routine.
+            for column in columns
+            where processor == nil || !comparison.titles.contains(column.title) {
                 try comparison.add(column.title) { lab in
                     try lab.addPair()
                     try lab.startWebServer(in: "b")

@@ -49,7 +49,7 @@ extension Lab {
             try addNamespace(name)
             var words = nodeArguments(binary: binary, token: token, name: name, port: 7104)
             if name == r {
-                words += ["--relay", "unlimited", "--relay-tls", "on"]
+                words += ["--relay-tls", "on"]
             } else {
                 try wire(name, "192.168.21\(index).1", r, "192.168.21\(index).2")
                 words += ["--peer", "192.168.21\(index).2:7104"]
@@ -86,11 +86,11 @@ extension Lab {
         ]
     }
 
-    /// Waits until the node has met the three others.
-    func meshAddress(of name: String, binary: String) throws -> String {
+    /// Waits until the node has met the others.
+    func meshAddress(of name: String, binary: String, peers: Int = 3) throws -> String {
         for _ in 0..<300 {
             if let status = try memberStatus(binary: binary, name), let address = status.node.ipv4,
-                status.peers.count(where: { $0.state == "alive" }) == 3
+                status.peers.count(where: { $0.state == "alive" }) == peers
             {
                 return address
             }

@@ -1,7 +1,7 @@
 import Foundation
 
 extension Lab {
-    /// Starts nodes c and d, which reach each other only through the unlimited relay r:
+    /// Starts nodes c and d, which reach each other only through the relay r:
     ///
     ///     [NAME-c .212.1] ---- [.212.2 NAME-r .213.2] ---- [.213.1 NAME-d]
     func relayed(binary: String, version: String) throws -> Candidate {
@@ -14,7 +14,7 @@ extension Lab {
         for (letter, peer) in [("c", "192.168.212.2"), ("d", "192.168.213.2"), ("r", "")] {
             let words =
                 nodeArguments(binary: binary, token: token, name: letter, port: 7104)
-                + (peer.isEmpty ? [] : ["--peer", "\(peer):7104"]) + ["--relay", "unlimited"]
+                + (peer.isEmpty ? [] : ["--peer", "\(peer):7104"])
             processes.append(try start(inside(letter, words), log: "relay-\(letter)"))
         }
         for _ in 0..<150 {

@@ -21,7 +21,8 @@ import Foundation
 /// ``PathsRun`` that of overlays and TLS, ``IdleRun`` that of an idle cluster,
 /// ``HistoryRun`` that of an old mesh, ``ShopsRun`` that of visiting many meshes,
 /// ``CommandsRun`` the time of commands, ``FallbacksRun`` the delay over TCP and TLS,
-/// ``MeetingsRun`` how soon sites meet without a hub,
+/// ``FairnessRun`` what a flood leaves to other flows, ``ClientsRun`` rootless nodes and guests,
+/// ``StartupRun`` the time to a usable etcd, ``MeetingsRun`` how soon sites meet without a hub,
 /// ``UplinkRun`` the Internet traffic of an idle site, and ``SiteRun`` a site that starts at once.
 @main
 enum Run {
@@ -32,8 +33,6 @@ enum Run {
             case "all": try FullRun.run(Array(arguments.dropFirst()))
             case "access": try AccessRun.run(Array(arguments.dropFirst()))
             case "paths": try PathsRun.run(Array(arguments.dropFirst()))
-            case "commands": try CommandsRun.run(Array(arguments.dropFirst()))
-            case "fallbacks": try FallbacksRun.run(Array(arguments.dropFirst()))
             case "idle": try IdleRun.run(Array(arguments.dropFirst()))
             case "history": try HistoryRun.run(Array(arguments.dropFirst()))
             case let name? where !name.hasPrefix("-"): try measure(arguments)
@@ -58,6 +57,11 @@ enum Run {
             case "site": try SiteRun.run(arguments)
             case "cluster": try ClusterRun.run(arguments)
             case "process": try ProcessRun.run(arguments)
+            case "commands": try CommandsRun.run(arguments)
+            case "fallbacks": try FallbacksRun.run(arguments)
+            case "fairness": try FairnessRun.run(arguments)
+            case "clients": try ClientsRun.run(arguments)
+            case "startup": try StartupRun.run(arguments)
             case "shops": try ShopsRun.run(arguments)
             case "meetings": try MeetingsRun.run(arguments)
             case "uplink": try UplinkRun.run(arguments)

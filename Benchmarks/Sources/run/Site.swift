@@ -88,8 +88,7 @@ struct Site {
         let token = try lab.newToken(binary: binary, file: "token")
         let commands = (0..<count).map { node in
             lab.nodeArguments(binary: binary, token: token, name: "n\(node)", port: 7103)
-                .filter { $0 != "--no-mdns" } + ["--port-mapping", "off", "--relay", "unlimited"]
-                + ["--log-level", "info"]
+                .filter { $0 != "--no-mdns" } + ["--port-mapping", "off", "--log-level", "info"]
         }
         let peers = { (node: Int) in try lab.memberStatus(binary: binary, "n\(node)")?.peers ?? [] }
         return SiteVPN(

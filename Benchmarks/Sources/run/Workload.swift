@@ -11,8 +11,11 @@ struct Workload {
     ///
     /// The columns take turns. Each round starts with another one, so that none is always the first
     /// after the previous workload.
+    ///
+    /// - Parameter groups: merges columns into the one with the highest median.
     static func compare(
-        _ columns: [(workload: Workload, candidate: Candidate)], with references: [Int], rounds: Int
+        _ columns: [(workload: Workload, candidate: Candidate)], groups: [[Int]]? = nil,
+        with references: [Int], rounds: Int
     ) throws -> [[String]] {
         var samples: [[[Double]]] = columns.map { _ in [] }
         for round in 0..<rounds {
@@ -22,9 +25,12 @@ struct Workload {
             }
         }
         return columns[0].workload.rows.enumerated().map { index, row in
-            let values = samples.map { $0.map { $0[index] } }
+            let measured = samples.map { $0.map { $0[index] } }
+            let values = (groups ?? columns.indices.map { [$0] }).map { group in
+                group.map { measured[$0] }.max { median($0) ?? 0 < median($1) ?? 0 } ?? []
+            }
             let text = { (value: Double) in String(format: "%.\(row.decimals)f", value) }
-            let lists = values.map { $0.map(text).joined(separator: " ") }
+            let lists = measured.map { $0.map(text).joined(separator: " ") }
             report("\(row.label): \(lists.joined(separator: " | "))")
             return [row.label] + values.map { median($0).map(text) ?? "-" }
                 + references.map { ratio(of: values[0], to: values[$0]) }
@@ -50,10 +56,10 @@ extension Lab {
     func startWebServer(in space: String) throws {
         let base = "\(directory)/nginx-\(space)"
         let text = """
-            daemon off; master_process off; pid \(base).pid; events {}
+            daemon off; master_process off; pid \(base).pid; events { worker_connections 4096; }
             http {
                 access_log off; keepalive_requests 1000000;
-                server { listen 80; return 200 \(String(repeating: "x", count: 1_000)); }
+                server { listen 80 backlog=4096; listen [::]:80 backlog=4096; return 200 \(String(repeating: "x", count: 1_000)); }
             }
             """
         try write(text, to: "\(base).conf")

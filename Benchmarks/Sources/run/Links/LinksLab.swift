@@ -24,7 +24,7 @@ extension Lab {
 
     /// Runs `body` while the router emulates `link`.
     func emulating<Result>(_ link: Link, seed: Int, _ body: () throws -> Result) throws -> Result {
-        let rate = Link.megabitsPerSecond
+        let rate = link.megabitsPerSecond
         let numbers = [
             link.isLocal ? rate * 100 : rate, link.buffer, link.roundTrip / 2, link.jitter,
             link.lossPerMillion, seed,

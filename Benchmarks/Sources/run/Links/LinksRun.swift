@@ -3,6 +3,7 @@ import Foundation
 /// An emulated WAN link and its traffic. Times are in milliseconds.
 struct Link {
     let name: String
+    var megabitsPerSecond: Int = 100
     var roundTrip = 20
     /// How long the bottleneck takes to empty its full queue.
     var buffer = 50
@@ -11,8 +12,6 @@ struct Link {
     /// Whether the bottleneck is the sender's own interface rather than a router on the path.
     var isLocal = false
     var flows = 1
-
-    static let megabitsPerSecond = 100
 
     static let all = [
         Link(name: "Round trip of 50 ms", roundTrip: 50),

@@ -7,7 +7,7 @@ import Synchronization
 ///         [--wireguard-go FILE] [--baseline FILE] [--version TEXT] [--only SECTION,...]
 ///         [--with 'SECTION OPTION VALUE ...; ...'] [--root DIR]
 ///
-/// `--baseline` adds a column to the output of `overload` and `cluster`, but not to the pages.
+/// `--baseline` adds a column to the output of some sections, but not to the pages.
 /// `--version` names a build whose version number is still that of the previous release. `--with`
 /// changes a section's options, and `--root` selects another copy of the README and docs.
 final class FullRun: Sendable {
@@ -33,6 +33,15 @@ final class FullRun: Sendable {
             name: "site", command: "site --nodes 100 --rounds 3 --rest 45", others: ["nebula"]),
         Section(name: "pods", command: "pods --rounds 3 --seconds 4", others: ["nebula"]),
         Section(name: "links", command: "links --rounds 3 --seconds 6", others: ["nebula"]),
+        Section(name: "fairness", command: "fairness --rounds 3", acceptsBaseline: true),
+        Section(name: "fallbacks", command: "fallbacks --rounds 3", acceptsBaseline: true),
+        Section(
+            name: "clients", command: "clients --rounds 3", others: ["wireguard-go"],
+            acceptsBaseline: true),
+        Section(
+            name: "commands", command: "commands --rounds 3 --megabytes 1000", acceptsBaseline: true
+        ),
+        Section(name: "startup", command: "startup --rounds 5"),
         Section(
             name: "names", command: "names --rounds 3 --seconds 3",
             others: ["unbound", "dnsmasq", "dnsperf"]),
