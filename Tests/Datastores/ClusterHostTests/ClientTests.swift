@@ -2,6 +2,7 @@ import ClusterHost
 import ClusterModel
 import Glibc
 import MeshBase
+import NetAddress
 import Prerequisites
 import Testing
 
@@ -55,6 +56,17 @@ import Testing
         #expect(readinessFailure().contains("must have the form"))
         write(kubeconfig, "users: [secret")
         #expect(readinessFailure().hasSuffix("is not a kubeconfig"))
+    }
+
+    @Test("A Node from a backup gets the address of the machine that inherits it")
+    func inheritedNodeAddress() throws {
+        let api = FakeAPI(in: scratch.path)
+        api.writeKubeconfig(kubeconfig)
+        try KubernetesClient(kubeconfig: kubeconfig, interrupt: -1)
+            .takeOverNode("db-111111", for: "db-222222", at: .v4(0x0A01_0007))
+        let patch = api.requests.split(separator: "\n")
+            .first { $0.hasPrefix("PATCH /api/v1/nodes/db-111111/status ") }
+        #expect(patch?.contains(#""address":"10.1.0.7""#) == true, "\(api.requests)")
     }
 
     @Test("Reads share a connection, and a new one replaces it when the server has closed it")

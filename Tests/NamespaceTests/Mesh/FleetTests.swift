@@ -41,6 +41,12 @@ extension MeshTests {
                 #expect(
                     status.status == 0 && status.output.split(separator: "\n").count == 4,
                     "\(status)")
+                let peers = "\(try Lab.binary()) peers --on kiosk --api \(laptop.api)"
+                let onTerminal = try await laptop.host.attempt([
+                    "script", "-qec", peers, "/dev/null",
+                ])
+                #expect(
+                    onTerminal.status == 0 && onTerminal.output.contains("vault"), "\(onTerminal)")
                 let change = try await laptop.ask(["set", "--relay", "25M", "--on", "shops"])
                 #expect(
                     change.status == 1

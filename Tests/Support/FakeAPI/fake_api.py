@@ -97,6 +97,8 @@ def respond(method, url, body):
         return 200, json.loads(Path("members").read_text())
     if Path("failure").exists():
         return 500, {"message": Path("failure").read_text()}
+    if method == "PATCH" and "edgevpn-swift/name" in body or url.path.endswith("/status"):
+        return 200, {}
     if url.path.startswith("/api/v1/nodes"):
         return nodes(method, url.path[len("/api/v1/nodes/"):], parse_qs(url.query))
     if "/pods" in url.path:

@@ -40,7 +40,9 @@ extension DatastoreHost {
     func removeFormerNodes(from source: BootstrapSource, _ record: HostRecord) throws(HostFailure) {
         guard source != .empty, let api = driver.kubernetes(.server) else { return }
         try api.releaseReservation()
-        if let name = record.inheritedName { try api.takeOverNode(name, for: record) }
+        if let name = record.inheritedName {
+            try api.takeOverNode(name, for: record.name, at: record.address)
+        }
         let former = try driver.nodes(record).filter {
             !driver.isOwn($0, record) && (source == .backup || $0.isServer)
         }

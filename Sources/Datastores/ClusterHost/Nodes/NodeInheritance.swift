@@ -1,5 +1,6 @@
 import ClusterModel
 import JSONCoding
+import NetAddress
 
 /// Gives a replacement the Node of the machine that it replaces, because local volumes are tied to
 /// that Node's name. The label ``DatastoreNode/nameLabel`` then has the machine's own name.
@@ -26,14 +27,16 @@ extension KubernetesClient {
     }
 
     /// Makes a Node from a backup this machine's. Its kubelet does not register it again.
-    func takeOverNode(_ name: String, for record: HostRecord) throws(HostFailure) {
+    package func takeOverNode(_ name: String, for member: String, at address: IPAddress)
+        throws(HostFailure)
+    {
         try delete(.secrets, name + ".node-password.k3s")
         try patch(
             .nodes, name,
-            ["metadata": ["labels": .object([DatastoreNode.nameLabel: .string(record.name)])]])
+            ["metadata": ["labels": .object([DatastoreNode.nameLabel: .string(member)])]])
         // K3s' cloud controller needs a minute, in which `kubectl exec` would wait for the lost machine.
         let addresses: [JSONValue] = [
-            ["type": "InternalIP", "address": .string(record.address.description)],
+            ["type": "InternalIP", "address": .string(address.description)],
             ["type": "Hostname", "address": .string(name)],
         ]
         try patch(
