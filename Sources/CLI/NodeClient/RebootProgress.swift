@@ -10,15 +10,19 @@ package struct RebootProgress {
     }
 
     static let fix: String =
-        "run `edgevpn-swift doctor`; the other reboots wait, unless you run `edgevpn-swift cluster reboot --cancel --on all`"
+        "run `edgevpn-swift doctor`; `edgevpn-swift cluster status` lists the reboots that are still pending"
     /// A machine that makes another change first lists its reboot only afterward.
     private static let listingLimit: Duration = .seconds(30)
     /// As long as the machine itself waits for its datastore.
     private static let rebootLimit: Duration = .seconds(900)
 
+    /// Long enough for systemd to restart the node, which then resumes its turn.
+    private static let restartLimit: Duration = .seconds(30)
+
     private var machines: [(machine: FleetModel.Machine, state: State)]
     private var progress: ProgressModel = ProgressModel(state: .running)
     private var lastStep: ContinuousClock.Instant = .now
+    private var lastListing: ContinuousClock.Instant = .now
 
     package init(_ machines: [FleetModel.Machine]) {
         self.machines = machines.map { ($0, .unqueued) }
@@ -36,12 +40,14 @@ package struct RebootProgress {
         }
     }
 
-    package mutating func observe(_ changes: [PlannedChangeModel], at now: ContinuousClock.Instant)
-        -> ProgressModel
-    {
+    /// - Parameter inside: the IDs of the cluster's servers and agents.
+    package mutating func observe(
+        _ changes: [PlannedChangeModel], inside: [String], at now: ContinuousClock.Instant
+    ) -> ProgressModel {
+        lastListing = now
         for index in machines.indices {
             let own = changes.first { $0.id == machines[index].machine.id }
-            advance(index, own, at: now)
+            advance(index, own, isInside: inside.contains(machines[index].machine.id), at: now)
         }
         let reboots = changes.filter { change in machines.contains { $0.machine.id == change.id } }
         progress.waitingFor = reboots.first?.waitingFor
@@ -50,22 +56,23 @@ package struct RebootProgress {
         return progress
     }
 
-    /// Returns the final state if the local node has stopped for its own reboot.
-    mutating func observeShutdown() -> ProgressModel? {
+    /// Returns the state while the local node does not respond; `nil` unless only its own reboot is left.
+    package mutating func observeShutdown(at now: ContinuousClock.Instant) -> ProgressModel? {
         let remaining = machines.filter { if case .done = $0.state { false } else { true } }
         guard remaining.count == 1, remaining[0].machine.local else { return nil }
         switch remaining[0].state {
-        case .begun: break
+        case .begun: progress.state = .done
         case .waiting, .queued:
-            progress.steps.append("\(remaining[0].machine.hostname): its node has stopped")
+            let problem = "the node has stopped before the reboot began"
+            progress.waitingFor = problem
+            if now - lastListing >= Self.restartLimit { fail(problem) }
         case .unqueued, .done: return nil
         }
-        progress.state = .done
         return progress
     }
 
     private mutating func advance(
-        _ index: Int, _ own: PlannedChangeModel?, at now: ContinuousClock.Instant
+        _ index: Int, _ own: PlannedChangeModel?, isInside: Bool, at now: ContinuousClock.Instant
     ) {
         let (name, reboot) = (machines[index].machine.hostname, own?.change == "reboot" ? own : nil)
         switch (machines[index].state, reboot?.phase) {
@@ -79,10 +86,13 @@ package struct RebootProgress {
             // This may still be the previous command's.
             if now - since >= Self.listingLimit { machines[index].state = .waiting }
         case (_, "failed"), (_, "overdue"): fail(reboot?.waitingFor ?? "")
-        case (.queued, _), (.waiting, "queued"), (.waiting, "draining"):
+        case (.queued, "queued"), (.queued, "draining"), (.waiting, "queued"),
+            (.waiting, "draining"):
             machines[index].state = .waiting
+        case (.waiting, nil) where !isInside, (.begun, nil) where !isInside:
+            fail("\(name) is no longer in the cluster")
         case (.waiting, nil): if own == nil { fail("the reboot of \(name) was canceled") }
-        case (.waiting, _):
+        case (.queued, _), (.waiting, _):
             progress.steps.append("\(name): rebooting")
             machines[index].state = .begun
             lastStep = now

@@ -36,14 +36,15 @@ package struct RollingReboot {
         var progress = RebootProgress(machines)
         var unqueued = machines[...]
         return try await printer.printUntilDone(fix: RebootProgress.fix) {
-            let changes: [PlannedChangeModel]
+            let cluster: ClusterModel
             do throws(APIClientError) {
-                changes = try await client.ask(ShowCluster()).cluster.changes ?? []
+                cluster = try await client.ask(ShowCluster()).cluster
             } catch {
-                guard let last = progress.observeShutdown() else { throw error }
+                guard let last = progress.observeShutdown(at: .now) else { throw error }
                 return last
             }
-            let state = progress.observe(changes, at: .now)
+            let state = progress.observe(
+                cluster.changes ?? [], inside: cluster.machineIDs, at: .now)
             // A machine gets a later ticket only than those that it has seen.
             while let machine = unqueued.first, !machine.local || progress.hasSeenQueued {
                 _ = try await ask(RebootMachine(ifRequired: ifRequired), on: machine)
@@ -85,7 +86,7 @@ package struct RollingReboot {
     {
         let status = try await client.ask(ShowStatus())
         let selected = try await client.ask(SelectMachines(target: target ?? status.node.id))
-        let inside = (status.cluster.members ?? []) + (status.cluster.agents ?? [])
+        let inside = status.cluster.machineIDs
         let machines = selected.machines.filter { selected.single || inside.contains($0.id) }
         guard !machines.isEmpty else {
             throw CommandFailure.refused(
@@ -100,4 +101,8 @@ package struct RollingReboot {
     {
         try await (machine.local ? client : client.on(machine.id)).ask(request)
     }
+}
+
+extension ClusterModel {
+    fileprivate var machineIDs: [String] { (members ?? []) + (agents ?? []) }
 }

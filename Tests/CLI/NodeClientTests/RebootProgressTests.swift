@@ -5,8 +5,11 @@ import Testing
 
 @Suite("The progress of cluster reboot") struct RebootProgressTests {
     /// Returns the state after the node has listed the reboot of alpha in these phases; `nil` is no entry.
-    private func progress(_ phases: [String?], secondsApart: Int = 1) throws -> ProgressModel {
-        let json = #"{"id": "a", "hostname": "alpha", "local": false}"#
+    /// In the phase "stopped", the node does not respond.
+    private func progress(_ phases: [String?], secondsApart: Int = 1, inside: [String] = ["a"])
+        throws -> ProgressModel
+    {
+        let json = #"{"id": "a", "hostname": "alpha", "local": true}"#
         let machine = try JSONDecoder().decode(FleetModel.Machine.self, from: Data(json.utf8))
         var (progress, now) = (RebootProgress([machine]), ContinuousClock.now)
         progress.noteQueued(machine, at: now)
@@ -16,9 +19,15 @@ import Testing
                 #"{"id": "a", "hostname": "alpha", "change": "reboot", "phase": "\#($0)", "waitingFor": "why"}"#
             }
             now += .seconds(secondsApart)
+            if phase == "stopped" {
+                let stopped = progress.observeShutdown(at: now)
+                state = try #require(stopped)
+                continue
+            }
             state = progress.observe(
                 try JSONDecoder().decode(
-                    [PlannedChangeModel].self, from: Data("[\(entry ?? "")]".utf8)), at: now)
+                    [PlannedChangeModel].self, from: Data("[\(entry ?? "")]".utf8)), inside: inside,
+                at: now)
         }
         return state
     }
@@ -39,5 +48,16 @@ import Testing
         #expect(
             try progress(["queued", "changing", "changing"], secondsApart: 900).state == .failed)
         #expect(try progress(["failed", "queued"]).state == .running)
+        #expect(
+            try progress(["queued", "changing", nil], inside: []).problem
+                == "alpha is no longer in the cluster")
+    }
+
+    @Test("A local node that stops is a reboot only after its drain")
+    func localNode() throws {
+        #expect(try progress(["changing", "stopped"]).state == .done)
+        #expect(try progress(["draining", "stopped"]).state == .running)
+        #expect(try progress(["draining", "stopped", "changing", "stopped"]).state == .done)
+        #expect(try progress(["draining", "stopped"], secondsApart: 30).state == .failed)
     }
 }

@@ -72,6 +72,34 @@ import Testing
             text(current, .renewal, on: 3) != nil && text(current, .urgentRenewal, on: 0) != nil)
     }
 
+    @Test("After a dead server is removed, the other two wait for a third before they reboot")
+    func noSpareServer() {
+        var current = roster([1: (.reboot, .queued)])
+        current.members.removeLast()
+        current.agents = []
+        for index in 2..<5 {
+            (current.machines[node(index)], current.turns[node(index)]) = (nil, nil)
+        }
+        #expect(ChangePlan(current).next == nil)
+        #expect(
+            text(current, .renewal, on: 0)
+                == "the cluster has only 2 of its 3 servers, and the quorum needs both")
+        #expect(text(current, .urgentRenewal, on: 0) == nil)
+        #expect(current.findings.first { $0.code == "planned-change" }?.needsAttention == true)
+        current.serverLimit = 1
+        current.members.removeFirst()
+        #expect(text(current, .reboot, on: 1) == nil)
+    }
+
+    @Test("A refused eviction needs attention, and a pod that is stopping does not")
+    func refusedEviction() {
+        var current = roster([3: (.reboot, .draining)])
+        current.turns[node(3)]?.turn?.detail = "the pod default/web is stopping"
+        #expect(current.findings.first { $0.code == "planned-change" }?.needsAttention == false)
+        current.turns[node(3)]?.turn?.detail = "cannot evict default/web yet: the budget web"
+        #expect(current.findings.first { $0.code == "planned-change" }?.needsAttention == true)
+    }
+
     @Test("Only its own turns interrupt an upgrade, and nothing interrupts a restore")
     func maintenance() {
         var current = roster()
@@ -98,7 +126,7 @@ import Testing
     func otherPublishers() {
         #expect(
             text(roster([4: (.external, .changing)]), .reboot, on: 0)
-                == "the external drain of n4 has not finished")
+                == "the external drain of n4 has not finished; `kubectl uncordon` ends it")
         #expect(text(roster([5: (.reboot, .changing)]), .reboot, on: 0) == nil)
     }
 

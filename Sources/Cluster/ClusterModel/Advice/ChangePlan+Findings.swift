@@ -56,12 +56,14 @@ extension ChangePlan {
                 cause: reason(for: entry), about: machine,
                 remedy: Obstacle.rebootUnfinished(machine).remedy)
         }
+        guard problems.isEmpty else { return problems }
+        if let blocked = entries.lazy.compactMap(blockage).first { return [blocked] }
         // The other changes end within seconds, unless a pod holds them up.
-        guard unfinished.isEmpty,
+        guard
             let first = entries.first(where: {
                 $0.turn.change == .reboot || $0.turn.phase == .draining && !$0.turn.detail.isEmpty
             })
-        else { return problems }
+        else { return [] }
         let machine = roster.named(first.node)
         let state = first.turn.phase == .queued ? "pending" : "under way"
         return [
@@ -69,5 +71,25 @@ extension ChangePlan {
                 .plannedChange, "the \(first.turn.change.noun) of \(machine.name) is \(state)",
                 cause: reason(for: first), about: machine)
         ]
+    }
+
+    /// The finding for a change that may need the operator to continue.
+    private func blockage(of entry: Entry) -> Diagnostic? {
+        let remedy: Remedy
+        if entry.turn.isEvictionRefused {
+            remedy = Remedy(
+                .manual("add a replica, change the disruption budget, or delete the pod"),
+                "if the problem persists")
+        } else if let obstacle = obstacle(to: entry), case .noSpareServer = obstacle,
+            entry.turn.phase == .queued
+        {
+            remedy = obstacle.remedy
+        } else {
+            return nil
+        }
+        let machine = roster.named(entry.node)
+        return Diagnostic(
+            .plannedChange, "the \(entry.turn.change.noun) of \(machine.name) is blocked",
+            cause: reason(for: entry), about: machine, remedy: remedy)
     }
 }

@@ -107,12 +107,13 @@ package struct ChangePlan: Sendable {
         if change == .urgentRenewal { return roster.obstacle(to: .restart(role, isUrgent: true)) }
         var changing = joining
         // A missing server is replaced before another one stops.
-        if role == .server, [.reboot, .renewal].contains(change), let successor {
-            changing.append(successor)
-        }
+        let stopsServer = role == .server && [.reboot, .renewal].contains(change)
+        if stopsServer, let successor { changing.append(successor) }
         changing.removeAll { $0 == node }
         guard changing.isEmpty else { return .changingRole(changing.map(roster.named)) }
         return roster.obstacle(to: change.changesRole ? .changeRole : .restart(role))
+            ?? (stopsServer && roster.members.count == 2 && roster.serverLimit > 2
+                ? .noSpareServer(of: roster.serverLimit) : nil)
     }
 
     /// A server that has begun to shut down still counts as working for a few seconds.

@@ -73,6 +73,11 @@ package struct Turn: Hashable, Sendable {
 
     /// Whether a reboot has gone wrong, which stops only the other reboots.
     package var isStalled: Bool { phase == .overdue || phase == .failed }
+
+    /// How the ``detail`` begins while the API refuses an eviction.
+    package static let refusedEviction: String = "cannot evict"
+
+    var isEvictionRefused: Bool { phase == .draining && detail.hasPrefix(Self.refusedEviction) }
 }
 
 /// A machine's part in the planned changes; see docs/development/protocols/planner.md.

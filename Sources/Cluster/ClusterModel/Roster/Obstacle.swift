@@ -13,6 +13,8 @@ package enum Obstacle: Error, Hashable, Sendable {
     case otherHistory(Remedy.Machine)
     case notReady([Remedy.Machine])
     case serverMissing
+    /// Two servers are left of this number, and the quorum needs both.
+    case noSpareServer(of: Int)
     case dataDiffers([Remedy.Machine])
     case noQuorum(Majority)
     case costsQuorum(Majority)
@@ -53,6 +55,8 @@ package enum Obstacle: Error, Hashable, Sendable {
             "the cluster is not healthy: \(machines.names(joinedBy: "and")) "
                 + "\(machines.count == 1 ? "is" : "are") not ready"
         case .serverMissing: "a server is missing, so a move would risk the quorum"
+        case .noSpareServer(let target):
+            "the cluster has only 2 of its \(target) servers, and the quorum needs both"
         case .dataDiffers(let servers):
             "the etcd data on \(servers.names(joinedBy: "and")) may be damaged"
         case .noQuorum(let servers):
@@ -78,6 +82,8 @@ package enum Obstacle: Error, Hashable, Sendable {
         case .unconfirmed(let machines):
             "the number of servers is not confirmed by \(machines.names(joinedBy: "and"))"
         case .leaseVoters: "the lease voters have not followed the servers yet"
+        case .otherChange(let machine, .external):
+            "the external drain of \(machine.name) has not finished; `kubectl uncordon` ends it"
         case .otherChange(let machine, let change):
             "the \(change.noun) of \(machine.name) has not finished"
         case .rebootUnfinished(let machine): "\(machine.name) has not returned from its reboot"
@@ -100,6 +106,9 @@ package enum Obstacle: Error, Hashable, Sendable {
         case .splitBrain, .otherHistory:
             manual("choose one history first; `edgevpn-swift doctor` shows the commands")
         case .notReady, .serverMissing, .dataDiffers: Remedy(.run(.doctor, on: .server))
+        case .noSpareServer:
+            manual("add a machine to the cluster")
+                .or(.admin(.scale(servers: 1)), "to continue with one server")
         case .noQuorum:
             manual(
                 "start the other servers, or recover as `edgevpn-swift doctor` advises on a server")

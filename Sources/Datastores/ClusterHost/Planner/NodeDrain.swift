@@ -37,7 +37,7 @@ struct NodeDrain {
             if ties[pod.metadata.uid] == .some(.onlyMachine) {
                 try api.delete(pod, isGraceful: true)
             } else if let cause = try api.evict(pod) {
-                blocker = blocker ?? "cannot evict \(pod.label) yet: \(cause)"
+                blocker = blocker ?? "\(Turn.refusedEviction) \(pod.label) yet: \(cause)"
             }
         }
         return blocker ?? "the pod \(first.label) is stopping"
