@@ -104,6 +104,8 @@ struct RenameTests {
         mesh.hostnames[namesake] = "n2"
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
+        // The successor is found through the server's role fact, which needs time to spread.
+        mesh.wait(5)
         mesh.crash(2, withProcess: true)
         for index in 3...4 { mesh.restart(index) }
         mesh.wait(120)

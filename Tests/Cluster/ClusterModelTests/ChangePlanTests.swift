@@ -86,9 +86,9 @@ import Testing
                 == "the cluster has only 2 of its 3 servers, and the quorum needs both")
         #expect(text(current, .urgentRenewal, on: 0) == nil)
         #expect(current.findings.first { $0.code == "planned-change" }?.needsAttention == true)
-        current.serverLimit = 1
-        current.members.removeFirst()
-        #expect(text(current, .reboot, on: 1) == nil)
+        current.members.removeLast()
+        current.machines[node(1)] = nil
+        #expect(text(current, .reboot, on: 0) == nil)
     }
 
     @Test("A refused eviction needs attention, and a pod that is stopping does not")
