@@ -69,7 +69,9 @@ struct PeerLinks: Sendable {
 
     /// Gives a new path, a first session or a member that is back its own pings.
     mutating func restart(_ member: NodeID, at now: BootInstant) {
+        guard checks[member] != nil else { return }
         checks[member]?.restart(at: now)
+        schedulePoll(at: now)
     }
 
     mutating func endCheck(of member: NodeID) { checks[member] = nil }
@@ -82,6 +84,8 @@ struct PeerLinks: Sendable {
     ) -> TunnelCheck.Action {
         let member = found.certificate.nodeID
         let hasPackets = found.wasSentPacket(within: Self.sendingLimit, at: now)
+        // Routes avoid an absent member, so the lack of packets does not show that nothing needs it.
+        if !found.mayBePresent, !hasPackets, checks[member]?.failedAt != nil { return .wait }
         // A hello is much larger than a probe, and no handshake starts without its response.
         let awaitsWelcome = found.suites == nil && found.isPresent && isNeighbor
         let awaitsSession =
