@@ -196,10 +196,13 @@ let modules: [Target] = [
 
     // Simulation: the second interpreter of a node, without I/O
     module("Simulation/SimulationSupport", ["MeshBase", "Voting"]),
+    module("Simulation/SimulatedDHT", ["Kademlia", "MeshBase", "NetAddress", "SimulationSupport"]),
     module("Simulation/SimulatedEtcd", ["ClusterModel", "MeshBase"]),
     module(
         "Simulation/Simulator",
-        values + cores + ["MeshNode", "RecoveryPlanning", "SimulatedEtcd", "SimulationSupport"]),
+        values + cores + [
+            "MeshNode", "RecoveryPlanning", "SimulatedDHT", "SimulatedEtcd", "SimulationSupport",
+        ]),
 
     // Platform: Linux
     module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
@@ -374,7 +377,8 @@ let programs: [Target] = [
 
 /// The tests of other modules, SimulationTests and NamespaceTests cover these modules.
 let testedIndirectly: Set<String> = [
-    "Voting", "Simulator", "SimulatedEtcd", "SimulationSupport", "DNSService", "BridgedSockets",
+    "Voting", "Simulator", "SimulatedDHT", "SimulatedEtcd", "SimulationSupport", "DNSService",
+    "BridgedSockets",
 ]
 
 /// Each target costs seconds to build, so modules with few tests share one.
@@ -397,6 +401,7 @@ let testDependencies: [String: [Target.Dependency]] = [
     "Cryptography": ["NetAddress", "WireGuard"],
     "DNS": ["CAllocationCounter"],
     "DataPlane": ["AccessFixtures", "CAllocationCounter", "CRefusingDevice"],
+    "Kademlia": ["SimulatedDHT"],
     "LinuxIO": ["Cryptography"],
     "MeshNode": ["Simulator"],
     "Operations": ["Daemon", "Simulator"],

@@ -16,7 +16,7 @@ private let layers: [String: Int] = [
     "ClusterControl": 4,
     "MeshNode": 5, "LinuxIO": 5, "YAML": 5, "JSONCoding": 5,
     "DataPlane": 6, "Storage": 6, "Configuration": 6, "Transport": 6, "HTTPAPI": 6,
-    "RecoveryPlanning": 6, "SimulationSupport": 6, "SimulatedEtcd": 6,
+    "RecoveryPlanning": 6, "SimulationSupport": 5, "SimulatedDHT": 6, "SimulatedEtcd": 6,
     "HostNetwork": 7, "Simulator": 7, "ProcessSupport": 7,
     "DNSService": 8, "PortForwarding": 8, "BridgedSockets": 8, "ClusterHost": 8, "Kairos": 8,
     "WebPage": 8,

@@ -69,7 +69,7 @@ struct TidyTests {
             // The tests of Bootstrap and Leases use these types.
             "Voting",
             // Tests/SimulationTests runs the simulator.
-            "Simulator", "SimulatedEtcd", "SimulationSupport",
+            "Simulator", "SimulatedDHT", "SimulatedEtcd", "SimulationSupport",
             // Tests/NamespaceTests runs these inside network namespaces.
             "DNSService", "BridgedSockets",
         ]

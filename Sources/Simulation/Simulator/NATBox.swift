@@ -28,9 +28,10 @@ final class SimulatedGateway {
 
     init() {}
 
-    init(_ kind: SimulatedNAT?, address: IPAddress, acceptsInput: Bool) {
+    /// - Parameter isCarrier: `kind` describes a carrier's NAT, and a home router comes before it.
+    init(_ kind: SimulatedNAT?, address: IPAddress, acceptsInput: Bool, isCarrier: Bool = false) {
         guard let kind else { return }
-        if kind == .doubleNAT {
+        if kind == .doubleNAT || isCarrier {
             routers = [
                 NATBox(.portRestricted, address: .v4(0x6440_0002), acceptsInput: acceptsInput)
             ]
@@ -60,6 +61,9 @@ struct NATBox {
     let acceptsInput: Bool
     /// If set, the router maps every port into this block, as many carriers do.
     var portBlock: Range<UInt16>?
+    private(set) var startedAt: BootInstant = .zero
+    /// The external ports that hosts have requested. They apply in both directions.
+    private var forwards: [SocketAddress: UInt16] = [:]
     private var ports: [Flow: UInt16] = [:]
     private var inners: [UInt16: SocketAddress] = [:]
     /// When each external port last sent to each remote address.
@@ -85,6 +89,7 @@ struct NATBox {
         from inner: SocketAddress, to remote: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator
     ) -> SocketAddress {
+        if let port = forwards[inner] { return SocketAddress(ip: address, port: port) }
         // Linux maps each flow separately, and preserves the port if it can.
         let isPerFlow = kind.isSymmetric || acceptsInput
         let flow = Flow(inner: inner, remote: isPerFlow ? remote : nil)
@@ -104,6 +109,7 @@ struct NATBox {
     mutating func incoming(
         to port: UInt16, from remote: SocketAddress, at now: BootInstant
     ) -> SocketAddress? {
+        if let forward = forwards.first(where: { $0.value == port }) { return forward.key }
         if let inner = inners[port], admits(remote, to: port, at: now) {
             contactsByPort[port]?[remote]?.hasReply = true
             return inner
@@ -122,9 +128,19 @@ struct NATBox {
         }
     }
 
+    /// Returns the external port, or 0 after a removal.
+    mutating func setForwarding(_ isOn: Bool, to inner: SocketAddress) -> UInt16 {
+        // No flow gets a port in this range.
+        let free = (65_100...UInt16.max).first { !forwards.values.contains($0) }
+        forwards[inner] = isOn ? forwards[inner] ?? free : nil
+        return forwards[inner] ?? 0
+    }
+
     /// Clears all mappings and sets the external address, as after a power cut or renumbering.
-    mutating func reboot(address: IPAddress) {
+    mutating func reboot(address: IPAddress, at now: BootInstant) {
         self.address = address
+        startedAt = now
+        forwards = [:]
         ports = [:]
         inners = [:]
         contactsByPort = [:]

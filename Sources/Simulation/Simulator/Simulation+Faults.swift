@@ -39,7 +39,11 @@ extension Simulation {
             let address = machines[index].routers[router].address
             machines[index].gateway.routers[router].reboot(
                 address: renumbering && router == outermost
-                    ? .v4(0x2D13_0002 + addressesGiven << 8) : address)
+                    ? .v4(0x2D13_0002 + addressesGiven << 8) : address, at: now)
+        }
+        for machine in machines where machine.site == machines[index].site {
+            guard let link = machine.ipv6Link else { continue }
+            link.gateway.routers[0].reboot(address: link.end.ip, at: now)
         }
         tell("the router of \(machines[index].name) restarts")
     }
@@ -119,7 +123,7 @@ extension Simulation {
         guard case .v4(let network) = machine.network.address else { return }
         machine.address.ip = .v4(network + 0x100 + addressesGiven)
         tell("\(machine.name) moves to \(machine.address)")
-        step(machine, .interfaces(machine.networks))
+        announceInterfaces(of: machine)
     }
 
     /// Writes a user entry on one machine. `nil` deletes the entry.

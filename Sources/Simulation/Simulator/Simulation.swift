@@ -6,6 +6,7 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 import WireGuard
+import SimulatedDHT
 
 /// A deterministic simulation that runs the production ``Node`` with a virtual network, clocks and
 /// disks.
@@ -195,8 +196,8 @@ package final class Simulation {
         machine.start(seed: random.bytes32(), at: now, into: &actions)
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
-        step(machine, .interfaces(machine.networks))
-        if let router = network.dhtNodes.first { step(machine, .dhtBootstrap([router.address])) }
+        announceInterfaces(of: machine)
+        if network.publicDHT != nil { step(machine, .dhtBootstrap([LargeDHT.router])) }
         if let peers = machine.peers {
             step(machine, .candidates(peers))
         } else if options.usesDHT {
@@ -204,6 +205,11 @@ package final class Simulation {
         } else if !machine.settings.usesLocalDiscovery, machine.index != 0 {
             step(machine, .candidates([machines[0].address]))
         }
+    }
+
+    func announceInterfaces(of machine: SimulatedMachine) {
+        step(machine, .interfaces(machine.networks))
+        if machine.settings.mapsPorts { step(machine, .gatewayChanged(machine.gatewayLink)) }
     }
 
     /// Creates the clock for a new run, with its own boot time, drift and wall clock error.
@@ -301,7 +307,9 @@ package final class Simulation {
                 network.execute(command, of: machine)
             case .record(let lines):
                 machine.bootstrapLogs[machine.bootstrapLogs.count - 1] += lines
-            case .addressesChanged, .namesChanged, .gateway, .resolvePeers:
+            case .gateway(let request):
+                network.execute(request, of: machine)
+            case .addressesChanged, .namesChanged, .resolvePeers:
                 break
             }
         }

@@ -3,12 +3,11 @@ import Kademlia
 import MeshBase
 import NetAddress
 import Prerequisites
+import SimulatedDHT
 import Testing
 
 @Suite("A large DHT in which half of the nodes are gone", .needsReleaseBuild)
 struct LargeDHTTests {
-    private static let size: Int = 200_000
-
     private func start(_ number: Int, mesh: UInt8, effort: DHTEffort, in dht: inout VirtualDHT) {
         let signer = SigningKey(
             seed: SecretBytes(copying: [UInt8(number)] + [UInt8](repeating: mesh, count: 31)))
@@ -21,9 +20,9 @@ struct LargeDHTTests {
         }
     }
 
-    @Test("Two homes exchange signals and records", arguments: [0.15, 0.6])
-    func homesMeet(validShare: Double) {
-        let large = LargeDHT(size: Self.size, validShare: validShare, goneShare: 0.5)
+    @Test("Two homes exchange signals and records", arguments: [false, true])
+    func homesMeet(hasManyValidIDs: Bool) {
+        let large = LargeDHT(hasManyValidIDs ? .manyValidIDs : .fewValidIDs)
         let (first, late) = (nodeAddress(1), nodeAddress(2))
         var signalTimes: [Duration] = []
         var recordTimes: [Duration] = []
@@ -58,7 +57,7 @@ struct LargeDHTTests {
     @Test("A starting site opens at most 400 flows in any 30 s", arguments: [1, 6])
     func siteSparesItsRouter(machines: Int) {
         var dht = VirtualDHT(seed: 1)
-        dht.large = LargeDHT(size: Self.size, validShare: 0.4, goneShare: 0.5)
+        dht.large = LargeDHT(.someValidIDs)
         let site = Set((1...machines).map(nodeAddress))
         var lastUse: [[SocketAddress]: BootInstant] = [:]
         var openings: [BootInstant] = []
@@ -87,6 +86,18 @@ struct LargeDHTTests {
         }.max()
         print("measured: \(machines) machines open at most \(peak ?? 0) flows in 30 s")
         #expect(peak ?? .max <= 400)
+    }
+
+    @Test("The departed nodes at the end of a lookup do not count as an outage")
+    func departedNodesAreNoOutage() {
+        var dht = VirtualDHT(seed: 1)
+        dht.large = LargeDHT(.fewValidIDs)
+        let effort = DHTEffort(scanPeriod: nil, pollInterval: SignalTiming.meteredPoll)
+        start(1, mesh: 1, effort: effort, in: &dht)
+        dht.run(for: .seconds(60))
+        let end = dht.now + .seconds(7_200)
+        dht.run(until: end) { $0.agents[nodeAddress(1)]?.node.isOnline != true }
+        #expect(dht.now >= end)
     }
 
     @Test("A put has the target of its value")

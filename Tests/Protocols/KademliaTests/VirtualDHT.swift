@@ -3,6 +3,7 @@ import Cryptography
 import Kademlia
 import MeshBase
 import NetAddress
+import SimulatedDHT
 
 /// DHT nodes on a simulated network with delay and loss. Runs are deterministic for a seed.
 struct VirtualDHT {
@@ -183,7 +184,7 @@ struct VirtualDHT {
         if large?.contains(datagram.target) == true {
             guard
                 let bytes = large?.respond(
-                    to: datagram.bytes, from: datagram.source, at: datagram.target)
+                    to: datagram.bytes, from: datagram.source, at: datagram.target, now: now)
             else { return }
             return send(bytes, room: 0, from: datagram.target, to: datagram.source)
         }

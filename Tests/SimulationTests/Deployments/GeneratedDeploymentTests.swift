@@ -64,6 +64,7 @@ struct GeneratedDeploymentTests {
         let declared =
             Deployment.Trait.allCases.map(\.rawValue) + Deployment.Option.allCases.map(\.rawValue)
             + DeploymentEvent.Kind.allCases.map(\.rawValue)
+            + Deployment.SiteFeature.allCases.map(\.rawValue) + ["randomPortsWithoutHub"]
         let occurring = (0..<5_000).flatMap { Deployment(seed: $0).features }
         #expect(Set(declared).subtracting(occurring).isEmpty)
     }

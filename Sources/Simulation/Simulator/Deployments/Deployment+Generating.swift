@@ -56,6 +56,20 @@ extension Deployment {
             let position = random.pick(0...events.count)
             propose { $0.events.insert(event, at: position) }
         }
+        varySites(&random)
+    }
+
+    private mutating func varySites(_ random: inout SeededGenerator) {
+        if options.contains(.publicDHT), random.oneIn(2) {
+            for site in usedSites.shuffled(using: &random) where sites[site].nat != .firewall {
+                propose { $0.sites[site].nat = .symmetric }
+            }
+        }
+        for feature in SiteFeature.allCases where random.oneIn(3) {
+            for site in usedSites where !random.oneIn(3) {
+                propose { $0.sites[site].features.insert(feature) }
+            }
+        }
     }
 
     /// Cuts the power of a hostname's holder before the operator has renamed its namesake.

@@ -38,6 +38,9 @@ extension Deployment {
         for site in usedSites {
             changes.append { $0.sites[site].loss = 0 }
             changes.append { $0.sites[site].blocksUDP = false }
+            for feature in SiteFeature.allCases {
+                changes.append { $0.sites[site].features.remove(feature) }
+            }
         }
         return changes
     }

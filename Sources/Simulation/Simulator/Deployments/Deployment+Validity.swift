@@ -8,21 +8,29 @@ extension Deployment {
     var isValid: Bool {
         machines.contains(where: \.mayBeFirst) && canMeet && isTokenValid && !mayBootstrapTwice
             && hasEnoughAddresses && events.count(where: \.kind.removesFromMesh) < machines.count
-            && machines.allSatisfy(isValid) && events.indices.allSatisfy(isEventValid)
+            && sites.allSatisfy(isValid) && machines.allSatisfy(isValid)
+            && events.indices.allSatisfy(isEventValid)
     }
 
     /// Without a machine that every site can reach, two NATs may leave no path.
     private var canMeet: Bool {
         if options.contains(.publicDHT) {
-            let used = usedSites.map { sites[$0] }
             // The DHT needs UDP and the right hour, and two NATs with random ports need a relay.
-            return !options.contains(.wrongClocks) && !used.contains(where: \.blocksUDP)
-                && used.count { $0.nat?.isSymmetric == true } <= 1
+            return !options.contains(.wrongClocks) && !usedSites.contains { sites[$0].blocksUDP }
+                && (!needsRelayWithoutHub || machines.contains(where: isLastingRelay))
         }
         return machines.contains { machine in
             mayBeHub(machine)
                 && !events.contains { $0.kind.removesFromMesh && $0.machine == machine.index }
         }
+    }
+
+    private func isLastingRelay(_ machine: Machine) -> Bool {
+        relaysWithoutHub(machine) && machine.mayBeFirst
+            && !events.contains {
+                $0.machine == machine.index
+                    && ($0.kind.removesFromMesh || $0.kind == .setRelay || $0.kind == .setMetered)
+            }
     }
 
     private var isTokenValid: Bool {
@@ -59,6 +67,16 @@ extension Deployment {
     /// The small range has 13 addresses, and a guest needs one.
     private var hasEnoughAddresses: Bool {
         !options.contains(.smallAddressRange) || machines.count <= 12
+    }
+
+    private func isValid(_ site: Site) -> Bool {
+        site.features.allSatisfy { feature in
+            switch feature {
+            case .ipv6: true
+            case .portMapping, .carrierNAT: site.translatesAddresses
+            case .portBlock: site.translatesAddresses && !site.hasRandomPorts
+            }
+        }
     }
 
     private func isValid(_ machine: Machine) -> Bool {

@@ -16,10 +16,29 @@ package struct Deployment: Hashable, Sendable {
         /// The uplink's packet loss, in parts per thousand.
         package var loss: Int
         package var blocksUDP: Bool
+        package var features: Set<SiteFeature>
 
-        package init(nat: SimulatedNAT?, latency: Int = 5, loss: Int = 0, blocksUDP: Bool = false) {
+        package init(
+            nat: SimulatedNAT?, latency: Int = 5, loss: Int = 0, blocksUDP: Bool = false,
+            _ features: Set<SiteFeature> = []
+        ) {
             (self.nat, self.latency, self.loss, self.blocksUDP) = (nat, latency, loss, blocksUDP)
+            self.features = features
         }
+
+        var hasRandomPorts: Bool { nat?.isSymmetric == true }
+        var translatesAddresses: Bool { nat != nil && nat != .firewall }
+    }
+
+    package enum SiteFeature: String, CaseIterable, Sendable {
+        /// Each machine also has a public IPv6 address, which admits only responses.
+        case ipv6
+        /// The site's own router forwards ports on request.
+        case portMapping
+        /// The NAT is a carrier's, and the site has its own router behind it.
+        case carrierNAT
+        /// The outermost NAT maps all flows into a block of ports.
+        case portBlock
     }
 
     package struct Machine: Hashable, Sendable {
@@ -136,6 +155,16 @@ package struct Deployment: Hashable, Sendable {
         usedSites.count > 1 || options.contains(.noMulticast) && machines.count > 1
     }
 
+    /// Whether two sites with random ports depend on a relay that they meet through the DHT.
+    var needsRelayWithoutHub: Bool {
+        options.contains(.publicDHT) && usedSites.count { sites[$0].hasRandomPorts } > 1
+    }
+
+    /// Whether every site can meet the machine through the DHT, and use it as a relay.
+    func relaysWithoutHub(_ machine: Machine) -> Bool {
+        machine.relays && !sites[machine.site].hasRandomPorts
+    }
+
     /// The time between the first machines and the late ones.
     var installationGap: Int {
         var random = SeededGenerator(seed: seed)
@@ -199,9 +228,11 @@ package struct Deployment: Hashable, Sendable {
         if needsHub, !machines.contains(where: { $0.has(.hub) }) { names.append("noPeerOption") }
         if !startsUnattended { names.append("misconfigured") }
         if events.contains(where: \.overlaps) { names.append("overlappingFaults") }
+        if needsRelayWithoutHub { names.append("randomPortsWithoutHub") }
         if machines.count >= 10 { names.append("tenOrMoreMachines") }
         for site in usedSites.map({ sites[$0] }) where usedSites.count > 1 {
             names.append("nat \(site.nat?.rawValue ?? "none")")
+            names += site.features.map(\.rawValue)
             if site.loss > 0 { names.append("lossyUplink") }
             if site.blocksUDP { names.append("blockedUDP") }
         }
@@ -219,7 +250,7 @@ package struct Deployment: Hashable, Sendable {
                     "site \(number): \(site.nat?.rawValue ?? "public")", "\(site.latency) ms",
                     "loss \(site.loss)/1000",
                 ]
-                    + (site.blocksUDP ? ["no UDP"] : []))
+                    + (site.blocksUDP ? ["no UDP"] : []) + site.features.map(\.rawValue).sorted())
             for machine in machines where machine.site == number {
                 let pings: [String] = machine.pings.map { ["pings n\($0)"] } ?? []
                 lines.append(

@@ -112,7 +112,7 @@ struct DeploymentModel {
     func canCommunicate(_ first: Deployment.Machine, _ second: Deployment.Machine) -> Bool {
         guard isWorking(first), isWorking(second) else { return false }
         return first.site == second.site
-            || deployment.options.contains(.publicDHT) && areLinked(first.site, second.site)
+            || deployment.options.contains(.publicDHT) && canMeet(first.site, second.site)
             || deployment.machines.contains {
                 $0.has(.hub) && isWorking($0) && areLinked($0.site, first.site)
                     && areLinked($0.site, second.site)
@@ -120,6 +120,16 @@ struct DeploymentModel {
                         || [first.index, second.index].contains($0.index) && hasUDP(first)
                             && hasUDP(second))
             }
+    }
+
+    private func canMeet(_ first: Int, _ second: Int) -> Bool {
+        guard deployment.sites[first].hasRandomPorts, deployment.sites[second].hasRandomPorts else {
+            return areLinked(first, second)
+        }
+        return deployment.machines.contains {
+            deployment.relaysWithoutHub($0) && isWorking($0) && areLinked($0.site, first)
+                && areLinked($0.site, second)
+        }
     }
 
     /// Only a relay accepts TCP connections.

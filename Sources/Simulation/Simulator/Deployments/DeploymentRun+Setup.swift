@@ -157,7 +157,11 @@ extension DeploymentRun {
             0xAC10_0000 + UInt32(deployment.options.contains(.sameSubnets) ? 0 : number) << 16
         let network = site.nat == nil || site.nat == .firewall ? outside : inside
         let gateway = SimulatedGateway(
-            site.nat, address: .v4(outside + 1), acceptsInput: acceptsInput)
+            site.nat, address: .v4(outside + 1), acceptsInput: acceptsInput,
+            isCarrier: site.features.contains(.carrierNAT))
+        if site.features.contains(.portBlock) {
+            gateway.routers[gateway.routers.count - 1].portBlock = 4_096..<6_144
+        }
         simulation.network.uplinks[number] = SimulatedUplink(
             delay: .milliseconds(site.latency), loss: Double(site.loss) / 1_000)
         for (position, planned) in deployment.machines.filter({ $0.site == number }).enumerated() {
@@ -174,6 +178,11 @@ extension DeploymentRun {
                 site.nat == .firewall
                 ? SimulatedGateway(.firewall, address: ip, acceptsInput: false) : gateway
             machine.hasStaticAddress = planned.has(.hub) || site.nat == .firewall
+            machine.settings.mapsPorts = site.features.contains(.portMapping)
+            if site.features.contains(.ipv6) {
+                machine.addIPv6Address(
+                    .v6(0x2A01_0020_0000_0000 + UInt64(number), UInt64(10 + position)))
+            }
             if site.blocksUDP { simulation.network.withoutUDP.insert(planned.index) }
         }
     }

@@ -52,6 +52,22 @@ extension SimulatedMachine {
 
     var links: [SimulatedLink] { [mainLink] + extraLinks }
 
+    var ipv6Link: SimulatedLink? { extraLinks.first { !$0.end.ip.isIPv4 } }
+
+    private var ipv6Network: IPPrefix? { ipv6Link.flatMap { IPPrefix($0.end.ip, length: 64) } }
+
+    /// Adds a public address behind a firewall.
+    func addIPv6Address(_ ip: IPAddress) {
+        extraLinks.append(
+            SimulatedLink(
+                end: LocalEnd(ip: ip, interface: Self.mainInterface),
+                gateway: SimulatedGateway(.firewall, address: ip, acceptsInput: false)))
+    }
+
+    func isOnLink(_ ip: IPAddress) -> Bool {
+        network.contains(ip) || ipv6Network?.contains(ip) == true
+    }
+
     private var standbyUplinks: [LocalEnd] {
         extraLinks.map(\.end).filter { $0.interface != Self.mainInterface }
     }
@@ -59,6 +75,7 @@ extension SimulatedMachine {
     var networks: LocalNetworks {
         var networks: LocalNetworks = [interface]
         networks.standbyUplinks = standbyUplinks
+        if let ipv6Network { networks.interfaces[0].prefixes.append(ipv6Network) }
         for end in extraLinks.map(\.end) {
             if end.interface == Self.mainInterface {
                 networks.interfaces[0].addresses.append(end.ip)
@@ -75,14 +92,15 @@ extension SimulatedMachine {
     /// Returns the link that the datagrams of a path leave through, or `nil` if they are dropped for
     /// a source address that does not belong to their interface.
     func link(for path: SocketAddress) -> SimulatedLink? {
-        guard let local = path.local else { return mainLink }
+        guard let local = path.local else { return path.ip.isIPv4 ? mainLink : ipv6Link }
         let end = LocalEnd(ip: local.ip, interface: max(local.interface, Self.mainInterface))
         return links.first { $0.end == end }
     }
 
     /// Returns the path of a datagram that has arrived on `link`, as the runtime would report it.
     func path(from source: SocketAddress, on link: SimulatedLink) -> SocketAddress {
-        Underlay(standbyUplinks: standbyUplinks).path(from: source, to: link.end) { _ in address.ip
+        Underlay(standbyUplinks: standbyUplinks).path(from: source, to: link.end) {
+            self.link(for: $0.routed)?.end.ip
         }
     }
 

@@ -3,6 +3,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import SimulatedDHT
 
 /// One direction between two sites.
 struct SiteLink: Hashable {
@@ -20,7 +21,7 @@ struct SimulatedUplink {
 /// The virtual network: loss, delay and address translation.
 package final class SimulatedNetwork: SimulationPart {
     unowned let simulation: Simulation
-    var dhtNodes: [SimulatedDHTNode] = []
+    var publicDHT: LargeDHT?
     /// The machines on one side of the current partition.
     var partition: Set<Int> = []
     /// Machines that cannot reach each other, but can reach all others.
@@ -91,16 +92,17 @@ package final class SimulatedNetwork: SimulationPart {
         var source = SocketAddress(ip: near.end.ip, port: extraPort ?? sender.address.port)
         var destination = target.routed
         var site = sender.site
-        if !sender.network.contains(target.ip) {
+        if !sender.isOnLink(target.ip) {
             source = translate(source, leaving: near.gateway, to: destination)
             sender.traffic.countOnUplink(bytes)
             // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
             guard passes(bytes, .outbound, near, of: sender), arrives else { return }
-            if let peer = dhtNode(at: destination) {
+            if publicDHT?.contains(destination) == true {
                 guard isOnline(sender) else { return }
                 sender.traffic.dhtBytes += bytes.count + SimulatedTraffic.headerSize
                 return transmit(
-                    bytes, from: source, to: peer, through: uplinks[site] ?? SimulatedUplink())
+                    bytes, from: source, toDHTNode: destination,
+                    through: uplinks[site] ?? SimulatedUplink())
             }
             guard let (far, link) = link(at: target.ip, seenFrom: sender), far.site != site,
                 !isLost(from: sender, to: far)
