@@ -166,9 +166,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
         if !path.candidates.isEmpty { candidates = path.candidates.map { "\($0)" } }
         if path.isUDPFiltered { udpFiltered = true }
         if path.isUDPUnstable { udpUnstable = true }
-        if let used = path.paths.first(where: { $0.address == path.address }), used.isDetour {
-            detour = used.address.usesStandbyUplink ? "uplink" : "vpn"
-        }
+        detour = path.paths.first { $0.address == path.address }?.detour?.rawValue
         // Probes that pass while the tunnel's packets do not would report no loss.
         if pathState != .idle, tunnelFailed == nil { lossRatio = path.loss }
         guard pathState != .probing else { return }

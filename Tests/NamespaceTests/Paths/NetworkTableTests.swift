@@ -334,7 +334,7 @@ extension MeshTests {
             }
         }
 
-        @Test("Another VPN is used only while no other direct path works")
+        @Test("Another VPN is used only while neither a direct path nor a relay works")
         func anotherVPN() async throws {
             try await NetworkCase.run { net in
                 let (site, other) = (try await net.anna(), try await net.bert())
@@ -353,6 +353,9 @@ extension MeshTests {
                 try await anna.waitForEndpoint(of: "bert", "45.18.3.2")
                 try await bert.waitForEndpoint(of: "anna", "45.18.2.2")
                 try await net.nat.separate(site, other)
+                try await net.expectBulkTCP(anna, bert)
+                try await anna.waitForPath(to: "bert", "through a relay") { $0.path == "relay" }
+                try await net.rosa.host.ip("route add blackhole 45.18.3.0/24")
                 try await net.expectBulkTCP(anna, bert)
                 try await anna.waitForEndpoint(of: "bert", "100.90.0.3")
             }

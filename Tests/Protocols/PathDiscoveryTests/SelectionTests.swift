@@ -147,12 +147,21 @@ func coding() throws {
     #expect(decoded > 0)
 }
 
-@Test("A detour ranks after any other direct path, and before a relay")
-func detoursRankLastAmongDirectPaths() {
+@Test("A standby uplink ranks after any other direct path, and before a relay")
+func standbyUplinksRankLastAmongDirectPaths() {
     var detour = live(home, 1)
-    detour.isDetour = true
+    detour.detour = .standbyUplink
     #expect(PathSelector.choose([detour, live(world, 90)], current: home)?.address == world)
     #expect(
         PathSelector.choose([detour, doubtful(world, lost: 1)], current: world)?.address == world)
     #expect(PathSelector.choose([detour, live(relay, 1)], current: relay)?.address == home)
+}
+
+@Test("Another VPN ranks after a relay, unless it also carries the path to that relay")
+func anotherVPNRanksLast() {
+    var (direct, relayed) = (live(home, 1), live(relay, 90))
+    direct.detour = .anotherVPN
+    #expect(PathSelector.choose([direct, relayed], current: home)?.address == relay)
+    relayed.detour = .anotherVPN
+    #expect(PathSelector.choose([direct, relayed], current: relay)?.address == home)
 }

@@ -173,7 +173,7 @@ extension Diagnosis {
             return Diagnostic(
                 .peerDetour,
                 "\(name) is connected through \(way) at \(peer.endpoint ?? "?")\(speed), because "
-                    + "no other direct path responds")
+                    + "no better path responds")
         case (.direct?, let via?):
             let isProxied = peer.endpoint.flatMap { SocketAddress($0) }?.ip.isPlaceholder == true
             let location = isProxied ? "through the HTTP proxy" : "at \(peer.endpoint ?? "?")"

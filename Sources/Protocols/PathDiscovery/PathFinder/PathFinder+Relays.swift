@@ -26,7 +26,7 @@ extension PathFinder {
         let likely =
             members(at: configured.union(paused), now: now) + [peer.homeRelay].compactMap(\.self)
         let relays = relayClient.nextRelays(
-            for: node, peer, nearest: relays(at: now), likely: likely, at: now)
+            for: node, peer, nearest: usefulRelays(for: peer, at: now), likely: likely, at: now)
         for relay in relays {
             send(.openRelay(to: node), to: relay, at: unrelayedAddress(of: relay), &context)
         }

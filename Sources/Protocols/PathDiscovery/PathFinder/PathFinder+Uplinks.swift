@@ -10,23 +10,35 @@ extension PathFinder {
         otherTunnels = tunnels
     }
 
-    /// Brings ``Path/isDetour`` and ``Path/isFailover`` up to date for a member's paths.
+    /// Brings ``Path/detour`` and ``Path/isFailover`` up to date for a member's paths.
     mutating func markDetours(of node: NodeID, at now: BootInstant) {
         let outdated = peers[node]?.paths.compactMap { address, path in
-            path.isDetour == isDetour(address) && path.isFailover == uplinks.isFailover(address)
+            path.detour == detour(of: address) && path.isFailover == uplinks.isFailover(address)
                 ? nil : address
         }
         for address in outdated ?? [] {
-            let (isDetour, isFailover) = (isDetour(address), uplinks.isFailover(address))
-            peers[node]?.paths[address]?.isDetour = isDetour
+            let (detour, isFailover) = (detour(of: address), uplinks.isFailover(address))
+            peers[node]?.paths[address]?.detour = detour
             peers[node]?.paths[address]?.isFailover = isFailover
             // Its probes show when the preferred uplink works again.
             if isFailover { peers[node]?.addPath(address.routed, at: now) }
         }
     }
 
-    func isDetour(_ address: SocketAddress) -> Bool {
-        address.usesStandbyUplink || !address.isVirtual && otherTunnels.contains(address)
+    private func detour(of address: SocketAddress) -> Detour? {
+        if address.usesStandbyUplink { return .standbyUplink }
+        guard !otherTunnels.isEmpty else { return nil }
+        let relay = relayClient.channels[address]?.relay
+        let firstHop = relay.flatMap(unrelayedAddress) ?? address
+        return !firstHop.isVirtual && otherTunnels.contains(firstHop) ? .anotherVPN : nil
+    }
+
+    func isDetour(_ address: SocketAddress) -> Bool { detour(of: address) != nil }
+
+    /// Returns the relays that would improve on the selected path to a member.
+    func usefulRelays(for peer: PeerPaths, at now: BootInstant) -> [NodeID] {
+        guard peer.usesAnotherVPN(at: now) else { return relays(at: now) }
+        return relays(at: now).filter { unrelayedAddress(of: $0).flatMap(detour) != .anotherVPN }
     }
 
     /// Whether the path leaves this machine's links through the preferred uplink.

@@ -54,8 +54,8 @@ struct Path {
     private(set) var lastReceived: BootInstant?
     /// Set while the path is not used, because it has yet to carry a packet of the tunnel.
     var pendingProof: TunnelProof?
-    /// Whether the path leads through another VPN or a standby uplink.
-    var isDetour: Bool = false
+    var detour: Detour?
+    var isDetour: Bool { detour != nil }
     /// Whether this node tried the path because its preferred uplink did not work.
     var isFailover: Bool = false
     /// Probes lost since the last response.

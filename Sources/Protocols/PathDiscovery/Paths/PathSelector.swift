@@ -18,13 +18,12 @@ package struct PathSnapshot: Hashable, Sendable {
     package var lastSample: RoundTripSample?
     /// The RTT without queueing.
     package var baseRoundTrip: Duration?
-    /// Whether the path leads through another VPN or a standby uplink.
-    package var isDetour: Bool
+    package var detour: Detour?
 
     package init(
         _ address: SocketAddress, _ state: PathState, isSuperseded: Bool = false,
         roundTrip: Duration? = nil, lost: Int = 0, probed: Int = 16, hasReceived: Bool = true,
-        lastSample: RoundTripSample? = nil, baseRoundTrip: Duration? = nil, isDetour: Bool = false
+        lastSample: RoundTripSample? = nil, baseRoundTrip: Duration? = nil, detour: Detour? = nil
     ) {
         self.address = address
         self.state = state
@@ -35,7 +34,7 @@ package struct PathSnapshot: Hashable, Sendable {
         self.hasReceived = hasReceived
         self.lastSample = lastSample
         self.baseRoundTrip = baseRoundTrip ?? roundTrip
-        self.isDetour = isDetour
+        self.detour = detour
     }
 
     /// Whether the path can carry traffic.
@@ -63,7 +62,7 @@ package enum PathReason: String, Hashable, Sendable {
 /// 4. A stream beats a relay. A relay replaces a working one only if it halves the RTT.
 /// 5. A path that has lost its last probe does not replace one that works.
 /// 6. A doubtful relay with more than 50% loss is replaced by a live path with at most half of that.
-/// 7. Any other direct path beats a detour.
+/// 7. Any other direct path beats a detour, and any other path at all beats another VPN.
 package enum PathSelector {
     package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
@@ -72,11 +71,14 @@ package enum PathSelector {
         if usable.contains(where: { $0.state == .live || $0.address == current }) {
             usable.removeAll { $0.state != .live && $0.address != current }
         }
+        if usable.contains(where: { $0.detour != .anotherVPN }) {
+            usable.removeAll { $0.detour == .anotherVPN }
+        }
         if usable.contains(where: \.address.isStream) {
             usable.removeAll(where: \.address.isRelayed)
         }
-        if usable.contains(where: { $0.address.isDirect && !$0.isDetour }) {
-            usable.removeAll(where: \.isDetour)
+        if usable.contains(where: { $0.address.isDirect && $0.detour == nil }) {
+            usable.removeAll { $0.detour != nil }
         }
         guard !usable.isEmpty else { return chooseUnusable(among: paths, current: current) }
         let direct = usable.filter { $0.address.isDirect }
@@ -99,7 +101,7 @@ package enum PathSelector {
         {
             return (current, .kept)
         }
-        return (best.address, best.isDetour ? .detour : reason)
+        return (best.address, best.detour == nil ? reason : .detour)
     }
 
     /// The failure threshold grows with the loss, so an overloaded relay takes long to break.

@@ -158,3 +158,11 @@ package struct PeerIntroduction: Sendable {
 package enum PathDropReason: String, Error, CaseIterable {
     case malformed, unauthenticated, unexpected, replayed, ownMessage, rateLimited
 }
+
+/// Why a path serves only until a better one responds.
+package enum Detour: String, Hashable, Sendable {
+    /// It may be metered.
+    case standbyUplink = "uplink"
+    /// That VPN may in turn choose a path through the mesh, and the loop stops both.
+    case anotherVPN = "vpn"
+}

@@ -164,6 +164,12 @@ struct PeerPaths {
         paths.contains { $0.key.isDirect && !$0.value.isDetour && $0.value.isUsable(at: now) }
     }
 
+    /// Whether the selected path leads directly through another VPN, and works.
+    func usesAnotherVPN(at now: BootInstant) -> Bool {
+        guard let selected, selected.isDirect else { return false }
+        return paths[selected]?.detour == .anotherVPN && isLive(selected, at: now)
+    }
+
     func isUsable(_ address: SocketAddress, at now: BootInstant) -> Bool {
         paths[address]?.isUsable(at: now) == true
     }
@@ -188,6 +194,10 @@ struct PeerPaths {
         paths.values.contains { path in
             path.lastResponse.map { now - $0 < Path.validity } ?? false
         }
+    }
+
+    func hasResponded(since time: BootInstant, acceptsRelay: Bool) -> Bool {
+        paths.contains { (acceptsRelay || !$0.isRelayed) && $1.lastResponse ?? .zero > time }
     }
 
     /// Returns the time since a path was last probed, or since boot if it never was.
@@ -234,7 +244,7 @@ struct PeerPaths {
                 address, path.state(at: now), isSuperseded: isSuperseded(path, at: address, now),
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
                 hasReceived: path.hasReceived, lastSample: path.lastSample,
-                baseRoundTrip: path.baseRoundTrip, isDetour: path.isDetour)
+                baseRoundTrip: path.baseRoundTrip, detour: path.detour)
         }
     }
 

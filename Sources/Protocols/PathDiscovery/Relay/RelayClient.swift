@@ -220,10 +220,11 @@ struct RelayClient {
 }
 
 extension PeerPaths {
-    /// Whether a relay is in use, or no other path is known to work.
+    /// Whether a relay is in use, or no better path is known to work.
     fileprivate func needsRelay(at now: BootInstant) -> Bool {
         let state = selected.flatMap { paths[$0] }?.state(at: now)
         return selected?.isRelayed == true || isSilent(at: now) || state != .live
+            || usesAnotherVPN(at: now)
             || !paths.contains { !$0.key.isRelayed && $0.value.isUsable(at: now) }
     }
 

@@ -62,6 +62,8 @@ package struct OverlayDestinations: Hashable, Sendable {
     /// A cluster of 4,000 machines has 4,000 pod networks.
     private static let limit = 8_192
 
+    var isEmpty: Bool { devices.isEmpty }
+
     package func contains(_ address: SocketAddress) -> Bool {
         address.scope == 0 ? contains(address.ip) : devices.contains(address.scope)
     }
