@@ -38,7 +38,9 @@ package struct Beacon: Sendable {
     }
 
     mutating func setEffort(_ effort: DHTEffort) {
-        renewal = effort.scanPeriod.map { Self.shortestRenewal * min($0, 2) }
+        renewal = effort.scanPeriod.map {
+            Self.shortestRenewal * ($0 > DHTEffort.usualScanPeriod ? 2 : 1)
+        }
     }
 
     /// Starts a lookup at once. The result of a running one is ignored.

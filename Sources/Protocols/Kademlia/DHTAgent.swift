@@ -366,6 +366,9 @@ package struct DHTEffort: Hashable, Sendable {
     /// This node's share of the ``HostBudget``.
     package var hostLimit: Int = HostBudget.siteLimit
 
+    /// Every 90 minutes. In a large DHT, a scan costs about 400 kB.
+    package static let usualScanPeriod: Int = 6
+
     package init(scanPeriod: Int? = 1, pollInterval: Duration? = nil) {
         self.scanPeriod = scanPeriod
         self.pollInterval = pollInterval

@@ -184,10 +184,13 @@ package struct DHTNode: Sendable {
             version: DHTConfiguration.version, isReadOnly: !reachability.serves)
         let priority: QueryPacer.Priority = lookup?.urgency == .signal ? .urgent : .normal
         let sendAt = pacer.reserve(for: address.ip, priority, at: now)
-        let query = PendingQuery(
+        var query = PendingQuery(
             address: address, purpose: purpose, priority: priority, datagram: message.encoded,
             responseBudget: method.responseBudget(families: want?.count ?? 1), isGet: method.isGet,
             sentAt: sendAt, isQueued: sendAt > now, again: sendAt + roundTrip.responseTimeout)
+        query.countsTowardOutage =
+            lookup.map { $0.answeredCount == 0 }
+            ?? (purpose == .maintenance && reachability.isLikelyServer)
         pending[transaction] = query
         dueAt = earlier(dueAt, query.next)
         if rules.pacesQueries { budget.recordContact(with: address, at: now) }
@@ -256,7 +259,7 @@ package struct DHTNode: Sendable {
         }
         pending[transaction] = nil
         if query.sentAt > maintenance.lastResponseAt {
-            maintenance.unansweredQueries += 1
+            if query.countsTowardOutage { maintenance.unansweredQueries += 1 }
         } else {
             pacer.recordTimeout(of: query.address, sentAt: query.sentAt, at: now)
         }
@@ -315,6 +318,8 @@ struct PendingQuery: Sendable {
     /// The next soft timeout; `nil` after the last one.
     var again: BootInstant?
     var wasRetransmitted = false
+    /// A successful lookup also ends with a run of timeouts, as do the checks of the nodes that it missed.
+    var countsTowardOutage: Bool = false
 
     enum Purpose: Hashable, Sendable {
         case walk(DHTOperation)
