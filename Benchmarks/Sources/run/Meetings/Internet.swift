@@ -1,27 +1,28 @@
 import Foundation
 import Synchronization
 
-/// A core router with delay and loss, and a DHT of libtorrent nodes. Many meshes share it.
+/// A core router with delay and loss, and a model of a large DHT. Many meshes share it.
 ///
-///     [dht 45.19.N.2] ---- [core] ---- [a home's router 46.X.Y.2]
+///     [dht 80.0.0.0/6] --- [core] ---- [a home's router 46.X.Y.2]
 ///                            |
 ///                          link0, benchmark-tools link
 final class Internet: @unchecked Sendable {
     let lab: Lab
-    /// A hosts file in which the DHT's well-known routers have the first node's address.
+    /// A hosts file in which the DHT's well-known routers have the address of its router.
     let hostsFile: String
     private let lastNetwork: Mutex<Int> = Mutex(0)
 
-    static let dhtNetwork: String = "45.19.0.0/16"
+    static let dhtNetwork: String = "80.0.0.0/6"
+    private static let dhtRouter: String = "83.255.0.2"
     static let roundTripMilliseconds: Int = 50
     static let lossPerMillion: Int = 20_000
 
-    init(suffix: String, dhtNodes: Int, tools: String) throws {
+    init(suffix: String, validIDPercent: Int, tools: String) throws {
         lab = try Lab(suffix: suffix, tools: tools)
         hostsFile = "\(lab.directory)/hosts"
         do {
             try startCore()
-            try startDHT(nodes: dhtNodes)
+            try startDHT(validIDPercent: validIDPercent)
         } catch {
             lab.remove()
             throw error
@@ -56,21 +57,21 @@ final class Internet: @unchecked Sendable {
         try execute(lab.inside("core", ["nft", depth]))
     }
 
-    private func startDHT(nodes: Int) throws {
+    private func startDHT(validIDPercent: Int) throws {
         try lab.addNamespace("dht")
         try lab.wire("core", "45.18.0.1", "dht", "45.18.0.2")
         try lab.ip("dht", "route add default via 45.18.0.1")
         try lab.ip("core", "route add \(Self.dhtNetwork) via 45.18.0.2")
-        let addresses = (1...nodes).map { "45.19.\($0).2" }
-        for address in addresses { try lab.ip("dht", "address add \(address)/32 dev to-core") }
+        try lab.ip("dht", "route add local \(Self.dhtNetwork) dev lo")
         let routers =
             "dht.libtorrent.org dht.transmissionbt.com router.bt.ouinet.work relay.pkarr.org"
-        try lab.write("127.0.0.1 localhost\n\(addresses[0]) \(routers)\n", to: hostsFile)
+        try lab.write("127.0.0.1 localhost\n\(Self.dhtRouter) \(routers)\n", to: hostsFile)
         // A node reads it after dropping its privileges.
         chmod(hostsFile, 0o644)
-        let script = URL(filePath: #filePath).appending(path: "../../../../dht_swarm.py")
+        let script = URL(filePath: #filePath).appending(path: "../../../../large_dht.py")
+        let arguments = [Self.dhtNetwork, Self.dhtRouter, "\(validIDPercent)"]
         try start(
-            ["/usr/bin/python3", script.standardized.path] + addresses, in: "dht", log: "dht")
+            ["/usr/bin/python3", script.standardized.path] + arguments, in: "dht", log: "dht")
     }
 
     /// Starts a program and waits until it prints "ready". It stands for many other machines, so it

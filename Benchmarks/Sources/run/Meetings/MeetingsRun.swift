@@ -6,10 +6,10 @@ import Synchronization
 ///
 ///     sudo swift run -c release --package-path Benchmarks run meetings [--binary FILE]
 ///         [--baseline FILE] [--runs 20] [--baseline-runs 3] [--parallel 40] [--seconds 2400]
-///         [--dht-nodes 100] [--only events,idle,latecomer,address,...] [--logs DIR]
+///         [--valid-ids 40] [--only events,idle,latecomer,address,...] [--logs DIR]
 ///
 /// Each run has a mesh of its own. `--seconds` is the length of the idle sample, and `--logs` saves the
-/// logs of the runs that miss their deadline.
+/// logs of the runs that miss their deadline. `--valid-ids` is the percentage of DHT nodes with a BEP 42 ID.
 struct MeetingsRun: Sendable {
     private struct Subject: Sendable {
         let name: String
@@ -48,7 +48,7 @@ struct MeetingsRun: Sendable {
             arguments,
             defaults: [
                 "--baseline": "", "--runs": "20", "--baseline-runs": "3", "--parallel": "40",
-                "--seconds": "2400", "--dht-nodes": "100", "--logs": "",
+                "--seconds": "2400", "--valid-ids": "40", "--logs": "",
                 "--only": "events,idle",
             ])
         let selected = options["--only"].split(separator: ",").map(String.init)
@@ -66,7 +66,7 @@ struct MeetingsRun: Sendable {
         let (parallel, seconds) = (try options.count("--parallel"), try options.count("--seconds"))
         try prepareRun(needing: ["ip", "nft", "ping"] + subjects.map(\.binary))
         let internet = try Internet(
-            suffix: "-net\(nextLabNumber())", dhtNodes: min(try options.count("--dht-nodes"), 250),
+            suffix: "-net\(nextLabNumber())", validIDPercent: try options.count("--valid-ids"),
             tools: try BenchmarkBinaries(binary: options["--binary"]).tools)
         defer { internet.lab.remove() }
         let run = MeetingsRun(internet: internet, subjects: subjects, logs: options["--logs"])
