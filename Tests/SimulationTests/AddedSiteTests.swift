@@ -85,7 +85,7 @@ struct AddedSiteTests {
         }
         let nodes = Set(try Self.added.map(world.id))
         try world.administer { try $0.admit(nodes) }
-        try world.require("the new machines join", within: 1_800) { isServing(Self.added, $0) }
+        try world.require("the new machines join", within: 300) { isServing(Self.added, $0) }
     }
 
     @Test("They keep waiting after the cluster has gone offline and they have restarted")

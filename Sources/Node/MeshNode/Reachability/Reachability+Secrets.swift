@@ -19,7 +19,7 @@ struct DiscoverySecrets: Sendable {
         /// The current secret, if this node holds one.
         var secret: SecretBytes?
         /// A new machine can join, and knows only the token's secret.
-        var isCredentialOpen: Bool
+        var expectsNewMachine: Bool
         var hasUnconfirmedMember: Bool
         /// This node reaches none of its members, so it may have missed a rotation itself.
         var isAlone: Bool
@@ -39,7 +39,7 @@ struct DiscoverySecrets: Sendable {
         let isOverdue = tokenNeededSince.map { now - $0 >= Self.fallbackDelay } ?? false
         if needs.secret != nil || isOverdue { rotated = needs.secret }
         publishesUnderToken =
-            rotated == nil || needs.isCredentialOpen || isOverdue
+            rotated == nil || needs.expectsNewMachine || isOverdue
             || publishesUnderToken && needs.hasUnconfirmedMember
     }
 }
@@ -62,7 +62,7 @@ extension Reachability {
         let hash = log.state.rotation?.secretHash
         let needs = DiscoverySecrets.Needs(
             secret: log.discoverySecret,
-            isCredentialOpen: !log.state.openCredentials(at: context.now.wall).isEmpty,
+            expectsNewMachine: log.state.expectsNewMachine(in: peering, at: context.now.wall),
             hasUnconfirmedMember: permanent.contains {
                 $1.facts.logConfirmation?.secretHash != hash
             },
@@ -92,5 +92,16 @@ extension Reachability {
         context.log(
             .info, "discovery publishes under " + names.compactMap { $0 }.joined(separator: " and ")
         )
+    }
+}
+
+extension AdminState {
+    /// Whether a credential is open, or a machine that was admitted by its ID has yet to connect.
+    fileprivate func expectsNewMachine(in peering: Peering, at now: WallTime) -> Bool {
+        !openCredentials(at: now).isEmpty
+            || admitted.contains {
+                $0 != peering.node && peering.known[$0] == nil && !revoked.contains($0)
+                    && forgotten[$0] == nil
+            }
     }
 }
