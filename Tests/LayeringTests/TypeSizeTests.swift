@@ -6,7 +6,7 @@ struct TypeSizeTests {
 
     /// The types above the limit, each with the length that it must not exceed. Only lower these.
     private static let largeTypes: [String: Int] = [
-        "PathFinder": 2_480,
+        "PathFinder": 2_350,
         "BootstrapElection": 2_270,
         "Node": 2_160,
         "PacketWorker": 1_940,

@@ -48,7 +48,7 @@ struct SitesWithoutHubTests {
         _ near: [Int], _ far: [Int], in world: Simulation, within seconds: Int = 60,
         sourceLocation: SourceLocation = #_sourceLocation, test: String = #function
     ) throws {
-        let pairs = near.flatMap { source in far.map { (source, $0) } }
+        let pairs = near.flatMap { source in far.filter { $0 != source }.map { (source, $0) } }
         let time = try #require(
             world.timeUntilPingsPass(pairs, limit: .seconds(seconds)),
             "\(world.traceTail(40))", sourceLocation: sourceLocation)
@@ -128,8 +128,8 @@ struct SitesWithoutHubTests {
         }
         let world = simulate(homes, seed: seed)
         start(2..<19, in: world, after: 10)
-        try requireMeeting(Array(2..<19), [0], in: world, within: 300)
-        try requireMeeting([2, 3, 6, 7, 10], [11, 14, 15, 18], in: world, within: 120)
+        try requireMeeting(Array(2..<19), [0], in: world, within: 120)
+        try requireMeeting(Array(0..<19), Array(0..<19), in: world)
     }
 
     @Test(
@@ -172,6 +172,24 @@ struct SitesWithoutHubTests {
         let pongs = world.pongs(of: 1)
         world.inject(.command(.ping(id: 1, distant)), into: 1)
         try world.require("the member responds", within: 120) { $0.pongs(of: 1) > pongs }
+    }
+
+    @Test("A request for a member without any path expires, and ends the search for that member")
+    func requestWithoutPath() throws {
+        let world = simulate([(.portRestricted, 8), (.portRestricted, 8)], seed: 6)
+        start(8..<16, in: world, after: 0)
+        try requireMeeting([8], [0], in: world)
+        world.run(until: world.now + .seconds(60))
+        let pairs = try (0..<8).flatMap { near in try (8..<16).map { (near, try world.id(of: $0)) }
+        }
+        let (near, far) = try #require(
+            pairs.first { world.node(of: $0)?.members[$1].map { $0.endpoint == nil } == true })
+        world.network.cutSites([(0, 8)])
+        world.inject(.command(.ping(id: 1, far)), into: near)
+        #expect(world.node(of: near)?.members[far]?.hasQueuedTraffic == true)
+        try world.require("the request expires", within: 120) {
+            $0.node(of: near)?.members[far]?.hasQueuedTraffic == false
+        }
     }
 
     @Test("Three homes meet after a power cut from which the modems return late", arguments: seeds)

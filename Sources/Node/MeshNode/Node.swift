@@ -127,7 +127,7 @@ package struct Node {
             records.setLocalAddresses(reachability.announcedAddresses, &context)
             reachability.localEndpointsChanged(records.localEndpoints, &context)
         case .leasesReloaded(let saved):
-            peering.dropWaitingFrames()
+            peering.known.dropWaitingFrames()
             cluster.reloadLeases(saved, configuration, &context)
         case .datastoreRunnable(let isRunnable):
             cluster.stepBootstrap(.runnable(isRunnable), &context)

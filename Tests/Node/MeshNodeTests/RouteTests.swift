@@ -150,6 +150,7 @@ struct RouteTests {
         facts.offeredExit = [.ipv4, .ipv6]
         facts[.adminLog] = [UInt8](repeating: 0xFF, count: 64)
         facts[.discoveryRole] = [0xFF]
+        facts[.meetingRequest] = [UInt8](repeating: 0xFF, count: 176)
         facts[.unreachedMachines] = [UInt8](repeating: 0xFF, count: 159)
         facts[.unmeteredHomeRelay] = [UInt8](repeating: 0xFF, count: 32)
         facts[.soughtMembers] = [UInt8](repeating: 0xFF, count: 64)

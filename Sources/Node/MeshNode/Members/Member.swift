@@ -41,6 +41,8 @@ package struct Member: Sendable {
     var isReplicationPaused = false
     /// Whether packets are waiting for a session.
     var hasQueuedPackets = false
+    /// When a packet or a control frame last began to wait for a session.
+    var queuedAt: BootInstant = .zero
     /// When a packet thread last requested a session for an IP packet.
     var packetQueuedAt: BootInstant?
     /// When a packet thread last sampled a packet that did not use one of the datastore's ports.
@@ -72,7 +74,17 @@ package struct Member: Sendable {
     }
 
     /// Whether packets or control frames wait for a session.
-    var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
+    package var hasQueuedTraffic: Bool { hasQueuedPackets || !waiting.isEmpty }
+
+    /// Whether traffic has waited for longer than a handshake is tried. Without a path, none begins.
+    func hasExpiredTraffic(at now: BootInstant) -> Bool {
+        hasQueuedTraffic && now - queuedAt > WireGuardSpecification.rekeyAttemptTime
+    }
+
+    mutating func dropQueuedTraffic() {
+        waiting.removeAll()
+        hasQueuedPackets = false
+    }
 
     /// When an application last sent the member a packet, with or without a session.
     var lastPacket: BootInstant? { later(packetQueuedAt, latest(\.lastPacketSent)) }

@@ -56,3 +56,18 @@ final class MemberChange: Sendable {
             || after.facts[.release] != before?.facts[.release]
     }
 }
+
+extension MemberTable {
+    mutating func dropExpiredTraffic(at now: BootInstant) {
+        for (id, member) in all where member.hasExpiredTraffic(at: now) {
+            self[id]?.dropQueuedTraffic()
+        }
+    }
+
+    /// Drops the frames that wait for a session, because one may carry a vote that was not written.
+    mutating func dropWaitingFrames() {
+        for member in all.keys.sorted() where self[member]?.waiting.isEmpty == false {
+            self[member]?.waiting.removeAll()
+        }
+    }
+}

@@ -15,6 +15,7 @@ extension Peering {
             sendSealed(payload, to: member, &context)
         } else {
             if [.ping, .call].contains(frame.kind) { context.emit(.dataQueued(for: member)) }
+            known[member]?.queuedAt = context.now.boot
             // A queued call could run long after its caller has given up.
             if frame.kind == .call {
                 known[member]?.hasQueuedPackets = true

@@ -57,6 +57,7 @@ extension Peering {
     mutating func searchMissingMembers(_ settings: NodeSettings, _ context: inout StepContext) {
         let now = context.now.boot
         neighborhood.select(in: known, at: now)
+        known.dropExpiredTraffic(at: now)
         for member in connected.sorted()
         where known[member]?.sending == nil && !neighborhood.isSelected(member) {
             disconnect(member)

@@ -18,6 +18,7 @@ extension Peering {
         if known[member]?.sending == nil { known[member]?.hasQueuedPackets = true }
         // Packets also wait for a session that exists, while its relay is unusable.
         known[member]?.packetQueuedAt = context.now.boot
+        known[member]?.queuedAt = context.now.boot
         peerLinks.watch(member, silentSince: context.now.boot, at: context.now.boot)
         requestSession(with: member, &context)
     }
@@ -149,20 +150,12 @@ extension Peering {
             tunnelPacketReceived(key, from: address, &context)
         case .unreachable(let key):
             guard let member = keys.holder(of: key) else { return }
-            known[member]?.waiting.removeAll()
-            known[member]?.hasQueuedPackets = false
+            known[member]?.dropQueuedTraffic()
             context.log(.info, "member \(label(of: member)) does not respond to handshakes")
             disconnect(member)
             context.emit(.memberMissing(member, isForced: true))
         case .reserveTimestamp, .send, .dropped:
             break
-        }
-    }
-
-    /// Drops the frames that wait for a session, because one may carry a vote that was not written.
-    mutating func dropWaitingFrames() {
-        for member in known.all.keys.sorted() where known[member]?.waiting.isEmpty == false {
-            known[member]?.waiting.removeAll()
         }
     }
 

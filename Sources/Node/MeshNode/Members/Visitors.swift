@@ -52,8 +52,7 @@ extension Node {
 
     /// Drops the visitor's paths and sessions, which ends all probes and handshakes.
     mutating func endVisit(of visitor: MembershipCertificate) {
-        peering.known[visitor.nodeID]?.waiting.removeAll()
-        peering.known[visitor.nodeID]?.hasQueuedPackets = false
+        peering.known[visitor.nodeID]?.dropQueuedTraffic()
         peering.resetTunnel(with: visitor.nodeID, &context)
         reachability.forget(visitor.nodeID, &context)
         reachability.acceptMessages(of: visitor)

@@ -1,5 +1,6 @@
 import Kademlia
 import MeshBase
+import PathDiscovery
 
 /// What a node does in the DHT, which follows from the members that it reaches and misses.
 ///
@@ -31,8 +32,7 @@ struct DHTWork: Equatable, Sendable {
     private(set) var effort: DHTEffort = DHTEffort()
     private(set) var role: DiscoveryRole = []
 
-    /// A metered node scans hourly.
-    private static let meteredScanPeriod: Int = 4
+    private static let meteredScanFactor: Int = 4
 
     init() {}
 
@@ -45,7 +45,11 @@ struct DHTWork: Equatable, Sendable {
         let needsMeetings = situation.canSignal && !hasRelay
         let isActive = !isRelieved || needsMeetings && situation.lacksPath
         isPaused = !isActive && situation.isMetered
-        effort.scanPeriod = isRelieved ? nil : situation.isMetered ? Self.meteredScanPeriod : 1
+        // Without signals, only a scan can heal a partition.
+        let period =
+            situation.canSignal && !situation.isReachableRelay ? DHTEffort.usualScanPeriod : 1
+        effort.scanPeriod =
+            isRelieved ? nil : period * (situation.isMetered ? Self.meteredScanFactor : 1)
         if isActive, needsMeetings {
             effort.pollInterval =
                 situation.isMetered ? SignalTiming.meteredPoll : SignalTiming.idlePoll
@@ -91,6 +95,18 @@ extension MachineFacts {
             for tag in newValue.prefix(Self.soughtLimit) { writer.write(tag) }
             self[.soughtMembers] = newValue.isEmpty ? nil : writer.bytes
         }
+    }
+
+    var meetingRequest: MeetingRequest? {
+        get { self[.meetingRequest].flatMap { try? MeetingRequest(decoding: $0) } }
+        set { self[.meetingRequest] = newValue?.encoded }
+    }
+
+    mutating func describeDiscovery(_ dht: DHTParticipant?) {
+        discoveryRole = dht?.work.role ?? []
+        soughtMembers = dht?.sought.map(\.bytes.prefix64).sorted() ?? []
+        meetingRequest = dht?.gossipedRequest
+        unreachedMachines = dht?.unreached ?? []
     }
 
     /// As many as can reply to one request.

@@ -55,8 +55,19 @@ struct PathNeeds: Sendable {
         others.subtract(direct)
     }
 
+    func areMet(_ paths: PathFinder, at now: BootInstant) -> Bool {
+        !isMissingPeers && missing.allSatisfy { isMet(for: $0, paths, at: now) }
+    }
+
+    /// Relays come first, because one can connect several members.
+    func membersToSeek(_ paths: PathFinder, at now: BootInstant) -> Set<NodeID> {
+        let unmet = wanted.filter { !isMet(for: $0, paths, at: now) }.sorted()
+        let relaysFirst = unmet.filter(direct.contains) + unmet.filter { !direct.contains($0) }
+        return Set(relaysFirst.prefix(MachineFacts.soughtLimit))
+    }
+
     /// Whether this node has the kind of path that it needs to `member` by now.
-    func isMet(for member: NodeID, _ paths: PathFinder, at now: BootInstant) -> Bool {
+    private func isMet(for member: NodeID, _ paths: PathFinder, at now: BootInstant) -> Bool {
         direct.contains(member)
             ? paths.hasUnrelayedPath(to: member, at: now) : paths.hasUsablePath(to: member, at: now)
     }

@@ -32,11 +32,34 @@ struct DHTParticipant: Sendable {
     var needs: PathNeeds = PathNeeds()
     /// The online members that this node's requests are for.
     var sought: Set<NodeID> = []
+    /// This node's last request, which online members read from its facts.
+    var gossipedRequest: MeetingRequest?
+    /// The requests in the facts of the members in ``PathNeeds/online``, as last handled.
+    private var memberRequests: [NodeID: MeetingRequest] = [:]
     /// As of the last update of ``role``, for the other machines of the site.
     var unreached: [UnreachedMachine] = []
 
     /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)
+
+    mutating func adapt(to work: DHTWork, _ needs: PathNeeds, at now: BootInstant) {
+        (self.work, self.needs) = (work, needs)
+        sought.formIntersection(work.listens ? needs.wanted : [])
+        if !work.listens || needs.online.isEmpty { gossipedRequest = nil }
+        agent.setEffort(work.effort, at: now)
+    }
+
+    /// Returns the requests of needed members that have changed since the last call.
+    mutating func takeNewRequests(of known: MemberTable) -> [MeetingRequest] {
+        let former = memberRequests
+        memberRequests = [:]
+        for id in work.listens ? needs.online : [] {
+            memberRequests[id] = known[id]?.facts.meetingRequest.flatMap {
+                $0.node == id ? $0 : nil
+            }
+        }
+        return memberRequests.filter { former[$0] != $1 }.values.sorted { $0.node < $1.node }
+    }
 
     init?(_ configuration: NodeParameters, at now: BootInstant, random: inout SeededGenerator) {
         let choice = configuration.dht

@@ -16,11 +16,8 @@ extension Reachability {
         situation.lacksPath = !needs.online.isEmpty
         let work = DHTWork(situation)
         let formerNeeds = dht?.needs ?? PathNeeds()
-        dht?.needs = needs
         paths.setNeedDirectPaths(needs.direct)
-        dht?.sought.formIntersection(work.listens ? needs.wanted : [])
-        dht?.work = work
-        dht?.agent.setEffort(work.effort, at: now)
+        dht?.adapt(to: work, needs, at: now)
         let unreached = work.role.contains(.representsSite) ? unreachedMachines(at: now) : []
         dht?.unreached = unreached
 
@@ -113,23 +110,17 @@ extension Reachability {
             dht?.requests.stop()
             return
         }
-        guard requests.isUrgent || paths.answeredMeetings.isEmpty else {
+        guard requests.isUrgent || !paths.isBusyWithMeetings else {
             dht?.requests.postpone(at: now)
             return
         }
         let needs = dht?.needs ?? PathNeeds()
-        let isMissingMembers =
-            needs.isMissingPeers || !unreachedMachines(at: now).isEmpty
-            || needs.missing.contains { !needs.isMet(for: $0, paths, at: now) }
+        let isMissingMembers = !needs.areMet(paths, at: now) || !unreachedMachines(at: now).isEmpty
         guard
             dht?.requests.beginRequest(
                 isMissingMembers: isMissingMembers, at: now, random: &context.random) == true
         else { return }
-        let unmet = needs.wanted.filter { !needs.isMet(for: $0, paths, at: now) }.sorted()
-        // One relay can connect several members.
-        let relaysFirst =
-            unmet.filter(needs.direct.contains) + unmet.filter { !needs.direct.contains($0) }
-        dht?.sought = Set(relaysFirst.prefix(MachineFacts.soughtLimit))
+        dht?.sought = needs.membersToSeek(paths, at: now)
         let results = context.run { paths.requestMeetings(seeking: needs.online, &$0) }
         apply(results, &context)
     }
@@ -140,10 +131,22 @@ extension Reachability {
 
     mutating func publish(_ request: MeetingRequest, _ context: inout StepContext) {
         context.log(.debug, "writing a punch request to the DHT: \(request)")
+        if dht?.needs.online.isEmpty == false { dht?.gossipedRequest = request }
         // A node that has found nobody after two requests may have a wrong clock.
         let coversAdjacentHours = isIsolated && dht?.requests.count ?? 0 > 2
         dht?.agent.sendSignal(
             request.encoded, coversAdjacentHours: coversAdjacentHours, at: context.now.boot)
+    }
+
+    /// Handles the requests that members gossip. Many sites overflow the DHT's one slot for them.
+    mutating func readRequests(of known: MemberTable, _ context: inout StepContext) {
+        for request in dht?.takeNewRequests(of: known) ?? [] {
+            // These two need a relay, and their meeting would only delay the one with that relay.
+            if request.hasRandomPorts, paths.hasRandomPorts { continue }
+            context.log(.debug, "received a punch request of \(request.node.short): \(request)")
+            let results = context.run { paths.receive(request, isUnderRotatedSecret: true, &$0) }
+            apply(results, &context)
+        }
     }
 
     mutating func receiveSignal(

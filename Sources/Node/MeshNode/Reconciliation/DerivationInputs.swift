@@ -67,6 +67,7 @@ struct DerivationInputs: Sendable {
     let reach: ClusterSearch.Reach?
     let discoveryRole: DiscoveryRole?
     let soughtMembers: Set<NodeID>?
+    let meetingRequest: MeetingRequest?
     let unreachedMachines: [UnreachedMachine]?
     let isHeld: Bool
     let hasLeftCluster: Bool
@@ -118,6 +119,7 @@ struct DerivationInputs: Sendable {
         }
         discoveryRole = node.reachability.dht?.work.role
         soughtMembers = node.reachability.dht?.sought
+        meetingRequest = node.reachability.dht?.gossipedRequest
         isHeld = node.cluster.hold != nil
         hasLeftCluster = node.cluster.coordinator.hasLeftCluster
         isLogSaved = node.trust.isLogSaved

@@ -66,6 +66,7 @@ extension StaleState {
             }
         }
         if !old.hasQueuedPackets, new.hasQueuedPackets { insert(.discovery) }
+        if old.hasQueuedTraffic, !new.hasQueuedTraffic { insert(.discovery) }
         if old.facts != new.facts {
             insert(.guestRemovals, .addressRange, .routes, .discovery, .forgotten)
             if isFullMesh || new.isConnected { insert(.probePlan) }
@@ -152,7 +153,7 @@ extension StaleState {
         }
         if old.forwardedEndpoints != new.forwardedEndpoints || old.homeRelay != new.homeRelay
             || old.isLogSaved != new.isLogSaved || old.discoveryRole != new.discoveryRole
-            || old.soughtMembers != new.soughtMembers
+            || old.soughtMembers != new.soughtMembers || old.meetingRequest != new.meetingRequest
             || old.unreachedMachines != new.unreachedMachines
             || old.unmeteredHomeRelay != new.unmeteredHomeRelay
         {

@@ -137,6 +137,7 @@ extension Node {
             peering.neighborhood.isLinkCrowded = reachability.isLinkCrowded
             reachability.adaptDiscovery(to: peering, trust.log, &context)
             reachability.updateDHTWork(peering, settings, at: now)
+            reachability.readRequests(of: peering.known, &context)
         case .clusterSearch: updateClusterSearch()
         case .clusterPeers:
             cluster.updateRevocations(trust.rules.state.revoked, &context)
@@ -234,9 +235,7 @@ extension Node {
         facts.unmeteredHomeRelay = peering.unmeteredHomeRelay
         facts.isVisitor = settings.isVisitor
         facts.lacksIPv6 = records.lacksIPv6
-        facts.discoveryRole = reachability.dht?.work.role ?? []
-        facts.soughtMembers = reachability.dht?.sought.map(\.bytes.prefix64).sorted() ?? []
-        facts.unreachedMachines = reachability.dht?.unreached ?? []
+        facts.describeDiscovery(reachability.dht)
         routes.describe(in: &facts, settings)
         describeRelayLimit(in: &facts)
         records.publish(facts, &context)

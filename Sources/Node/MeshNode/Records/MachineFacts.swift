@@ -55,6 +55,8 @@ package struct MachineFacts: Hashable, Sendable {
         case unmeteredHomeRelay = 25
         /// The machines that reply through the DHT, but to which hole punching fails. Default: none.
         case unreachedMachines = 26
+        /// The machine's ``MeetingRequest``, while it lacks a path to an online member. Default: none.
+        case meetingRequest = 27
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -97,7 +99,8 @@ package struct MachineFacts: Hashable, Sendable {
 
     /// The longest lists of routes and resolvers fill the entry. It then omits these, in order.
     private static let expendable: [Tag] = [
-        .unreachedMachines, .unmeteredHomeRelay, .hostnameClaim, .withoutIPv6, .soughtMembers,
+        .meetingRequest, .unreachedMachines, .unmeteredHomeRelay, .hostnameClaim, .withoutIPv6,
+        .soughtMembers,
         .discoveryRole,
     ]
 

@@ -138,9 +138,13 @@ struct Meeting {
         usesExtraSocket && (method == .extraSocket || method == .guessing)
     }
 
+    /// Whether only a forwarded port can work.
+    var isHopeless: Bool {
+        method == .none(.bothHaveRandomPorts) || method == .none(.guessingIsOff)
+    }
+
     func hasExpired(at now: BootInstant) -> Bool {
         guard let answeredAt else { return now - startedAt >= Self.replyTimeout }
-        let isHopeless = method == .none(.bothHaveRandomPorts) || method == .none(.guessingIsOff)
         return now - answeredAt >= (isHopeless ? Self.hopelessTime : Self.punchingTime)
     }
 

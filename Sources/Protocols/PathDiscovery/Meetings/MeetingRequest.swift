@@ -26,7 +26,7 @@ package struct MeetingRequest: Hashable, Sendable {
     package var node: NodeID
     /// Random. A new number makes the other nodes start over.
     var attemptID: UInt32
-    var hasRandomPorts: Bool
+    package var hasRandomPorts: Bool
     var guessesPorts: Bool
     package var endpoints: [SocketAddress]
     var replies: [Reply] = []

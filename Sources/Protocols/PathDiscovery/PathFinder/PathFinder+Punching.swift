@@ -146,7 +146,7 @@ extension PathFinder {
     package mutating func recordObserved(
         _ address: SocketAddress, ofSocket id: UInt32, at now: BootInstant
     ) {
-        if let node = meetings.running.first(where: { $1.sockets.contains(id) })?.key {
+        if let node = meetings.owner(ofSocket: id) {
             meetings.running[node]?.recordExternalPort(address.port, at: now)
         } else if let owner = extraSockets.owner(of: id),
             extraSockets.candidates(for: owner, own: localEndpoints.observedIPv4) != [address],

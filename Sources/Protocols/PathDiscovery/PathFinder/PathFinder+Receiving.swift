@@ -35,7 +35,8 @@ extension PathFinder {
             case .member:
                 try receiveMessage(datagram, from: source, &context)
             case .knock:
-                try receiveKnock(datagram, from: source, at: context.now)
+                let node = try meetings.sender(ofKnock: datagram, wire, at: context.now)
+                recordArrival(of: node, from: source, at: context.now)
             case .natKeepalive, .flowChanged:
                 throw .malformed
             }

@@ -8,7 +8,7 @@ import NetAddress
 /// effects on other components, in order.
 ///
 ///     a candidate address        ``HelloScheduler``: sends hellos until a welcome arrives
-///     a node behind a NAT        ``Meeting``: punches on a signal through the DHT
+///     a node behind a NAT        ``Meetings``: punches on a signal through the DHT
 ///     a known member             ``PeerPaths``: probes paths and selects one
 ///     no direct path             ``RelayClient``: forwards through another member
 ///                                ``HolePunching``: opens the NATs on both sides
@@ -33,7 +33,7 @@ package struct PathFinder {
     var punching = HolePunching()
     var extraSockets = ExtraSockets()
     var guessing = PortGuessing()
-    var meetings: Meetings = Meetings()
+    var meetings: Meetings
     var inbound: InboundEvidence = InboundEvidence()
     var relayClient = RelayClient()
     var relayServer = RelayServer()
@@ -60,6 +60,7 @@ package struct PathFinder {
 
     package init(configuration: PathConfiguration) {
         wire = PathWire(configuration: configuration)
+        meetings = Meetings(localNode: configuration.node)
     }
 
     var configuration: PathConfiguration { wire.configuration }
