@@ -298,10 +298,9 @@ let modules: [Target] = [
     module(
         "CLI/Installer",
         [
-            "JSONCoding", "ClusterHost", "ClusterModel", "Configuration", "Daemon", "HostNetwork",
-            "Kairos",
-            "LinuxIO", "MeshBase", "MeshNode", "NetAddress", "ProcessSupport", "Storage",
-            "YAML",
+            "JSONCoding", "ClusterHost", "ClusterModel", "Configuration", "Cryptography", "Daemon",
+            "HostNetwork", "Kairos", "LinuxIO", "MeshBase", "MeshNode", "NetAddress",
+            "ProcessSupport", "Runtime", "Storage", "YAML",
         ]),
     module(
         "CLI/Administration",

@@ -167,7 +167,14 @@ package enum KairosProvider {
         }
         for unit in started { try KairosServices.start(unit, isChanged: false) }
         if let token = input.settings.token {
-            let files = NodeServiceFiles(token: token, settings: settings)
+            var hostname: String?
+            do throws(HostFailure) {
+                hostname = try KairosHostname.restore(
+                    isUUIDPublic: settings.options[.cluster] != nil)
+            } catch {
+                log += "warning: the hostname will not survive a reset: \(error)\n"
+            }
+            let files = NodeServiceFiles(token: token, settings: settings, hostname: hostname)
             try KairosServices.start(InstalledService.name, isChanged: try files.write())
             started.append(InstalledService.name)
             if settings.options[.api] == nil, case .unix(let socket) = DaemonOptions.defaultAPI {
@@ -213,11 +220,12 @@ private struct NodeServiceFiles {
     private let options: String
     private let httpProxy: [String: RedactedText]
 
-    init(token: NetworkToken, settings: KairosSettings) {
+    init(token: NetworkToken, settings: KairosSettings, hostname: String?) {
         httpProxy = settings.httpProxy
         var given = settings.options.mapValues(\.values)
         // Keep the state on the partition that survives upgrades.
         if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
+        if given[.hostname] == nil, let hostname { given[.hostname] = [hostname] }
         // The node replaces the token after the bootstrap.
         let installed = fileText(InstalledService.tokenFile, limit: 65_536)
         let restricted = token.afterBootstrap.map { $0.text + "\n" }

@@ -69,4 +69,52 @@ struct KairosImageTests {
                 ])
         }
     }
+
+    @Test("A reset keeps the mesh hostname if only the new machine ID has changed it")
+    func resetKeepsHostname() async throws {
+        try await withLab { lab in
+            let host = try await lab.host("kairos")
+            let script = """
+                set -e
+                mount --make-rprivate /
+                mount -t tmpfs tmpfs /mnt
+                cd /mnt
+                mkdir new work root
+                mount -t overlay overlay -o lowerdir=/,upperdir=new,workdir=work root
+                mount -t proc proc root/proc
+                mount --rbind /dev root/dev
+                mount -t tmpfs tmpfs root/run
+                mkdir -p root/oem root/sys/class root/run/systemd/system
+                mount -t tmpfs tmpfs root/sys/class
+                mkdir -p root/sys/class/dmi/id
+                rm -rf root/etc/edgevpn
+                cp '\(try Lab.binary())' root/agent-provider-edgevpn-swift
+                for name in systemctl k3s; do ln -sf /bin/true root/usr/local/bin/$name; done
+                token=$('\(try Lab.binary())' -g -b 2>/dev/null)
+                cat >event <<END
+                {"data": "{\\"config\\": \\"p2p: {network_token: $token}\\"}"}
+                END
+                boot() {
+                    echo "$1" | sha256sum | cut -c 1-32 >root/sys/class/dmi/id/product_serial
+                    printf '%s%028d\\n' $2 0 >root/etc/machine-id
+                    echo $3 >/proc/sys/kernel/hostname
+                    chroot root /agent-provider-edgevpn-swift agent.bootstrap <event >response
+                    grep -q '"state":"started: edgevpn-swift"' response || cat response
+                    grep ^hostname root/etc/edgevpn/config.yaml || echo default
+                }
+                boot board 1a2b Lab-1a2b.example.com
+                boot board 3c4d Lab-3c4d.example.com
+                boot board 3c4d Lab-3c4d.example.com
+                boot board 5e6f Lab-5e6f.example.com
+                boot clone 7a8b Lab-7a8b.example.com
+                boot clone 9c0d web-9c0d
+                """
+            let output = try await host.run(["unshare", "-m", "-u", "sh", "-c", script])
+            let kept: Substring = #"hostname: "lab-1a2b""#
+            #expect(
+                output.split(separator: "\n") == [
+                    "default", kept, kept, kept, "default", "default",
+                ])
+        }
+    }
 }
