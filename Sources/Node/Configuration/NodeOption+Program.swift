@@ -100,7 +100,7 @@ extension NodeOption {
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",
         "Apply the p2p, k3s and k0s sections of the Kairos cloud-config files in these "
-            + "directories (experimental). Can be repeated. (default: none)",
+            + "directories (beta). Can be repeated. (default: none)",
         takes: "a directory", { $0 }
     ) { _, _ in }
 
