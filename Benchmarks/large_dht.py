@@ -80,12 +80,12 @@ class LargeDHT:
             if stored != item and item[b"seq"] <= stored[b"seq"]:
                 return {b"y": b"e", b"e": [302, b"old sequence number"]}
             self.items[slot] = item
-        elif method in (b"find_node", b"get"):
-            target = query[b"target"]
-            response[b"nodes"] = self.encode(self.closest(int.from_bytes(target, "big"), position))
+        elif method in (b"find_node", b"get") and query.get(b"want") != []:
+            target = int.from_bytes(query[b"target"], "big")
+            response[b"nodes"] = self.encode(self.closest(target, position))
         if method == b"get":
             response[b"token"] = b"1234"
-            item = self.items.get((position, session, target))
+            item = self.items.get((position, session, query[b"target"]))
             if item:
                 response |= item if item[b"seq"] > query.get(b"seq", -1) else {b"seq": item[b"seq"]}
         return {b"y": b"r", b"r": response}

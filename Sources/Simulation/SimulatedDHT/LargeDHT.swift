@@ -36,7 +36,7 @@ package struct LargeDHT: Sendable {
         let body: KRPCMessage.Body
         if let position = population.positions[target] {
             guard let session = session(of: position, at: now) else { return nil }
-            body = respond(to: query.method, at: position, in: session)
+            body = respond(to: query, at: position, in: session)
         } else {
             var response = KRPCResponse(sender: KademliaID(hashing: []))
             response.nodes = population.sample(
@@ -56,14 +56,16 @@ package struct LargeDHT: Sendable {
     }
 
     private mutating func respond(
-        to method: KRPCQuery.Method, at position: Int, in session: UInt64
+        to query: KRPCQuery, at position: Int, in session: UInt64
     ) -> KRPCMessage.Body {
         var response = KRPCResponse(sender: population.contacts[position].id)
-        switch method {
+        switch query.method {
         case .findNode(let target):
             response.nodes = population.closest(to: target, knownTo: position)
         case .get(let target, let knownSequence):
-            response.nodes = population.closest(to: target, knownTo: position)
+            if query.want != [] {
+                response.nodes = population.closest(to: target, knownTo: position)
+            }
             response.token = [1]
             let item = items[Slot(position: position, session: session, target: target)]
             response.sequence = item?.sequence
