@@ -350,6 +350,7 @@ struct SitesWithoutHubTests {
             let world = simulate([(router, 1), (.portRestricted, 2)], seed: 4)
             start([1, 2], in: world, after: 360)
             try requireMeeting([1, 2], [0], in: world)
+            world.network.sendUnsolicitedDHTQuery(to: 0)
             world.run(until: world.now + .seconds(200))
             var polls = 0
             world.observer = { _, input in

@@ -1,3 +1,4 @@
+import Kademlia
 import MeshBase
 import NetAddress
 import SimulatedDHT
@@ -13,6 +14,15 @@ extension SimulatedNetwork {
             case 1: LargeDHT(.someValidIDs)
             default: LargeDHT(.manyValidIDs)
             }
+    }
+
+    /// Sends a query to a machine's public address, from a DHT node that it has never contacted.
+    package func sendUnsolicitedDHTQuery(to index: Int) {
+        let query = KRPCQuery(sender: KademliaID(hashing: [1]), method: .ping)
+        transmit(
+            KRPCMessage(transaction: [1], body: .query(query)).encoded,
+            fromInternet: SocketAddress(ip: .v4(0x3F01_0001), port: LargeDHT.router.port),
+            to: SocketAddress(ip: machines[index].outerAddress, port: machines[index].address.port))
     }
 
     /// The bytes that a site has exchanged with the public DHT.
