@@ -24,7 +24,7 @@ package struct RelayServer {
 
     /// Clients renew every 20 seconds, and a channel expires after four missed renewals.
     static let lifetime = Duration.seconds(90)
-    /// Concurrent channels. At the default rate limit, each still gets 10 kbit/s.
+    /// Concurrent channels.
     static let limit = 1_024
     /// Keeps one member from using all channels.
     package static let limitPerMember = 64
